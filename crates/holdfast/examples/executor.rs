@@ -174,7 +174,7 @@ impl Executor {
                     batch
                         .inputs
                         .iter()
-                        .for_each(|it| batch.parser.parse(&batch.bytes[it.1.clone()]));
+                        .for_each(|input| batch.parser.parse(&batch.bytes[input.1.clone()]));
                     submit.send(batch).expect("the receiver outlives this thread");
                 }
             });
@@ -240,7 +240,8 @@ fn main() {
         let clients = &mut Clients::new(name, depth);
         let rounds =
             [(); ROUNDS].map(|()| (executor.by_connection(clients), executor.by_batch(clients)));
-        let (before, after) = (median(rounds.map(|it| it.0)), median(rounds.map(|it| it.1)));
+        let (before, after) =
+            (median(rounds.map(|times| times.0)), median(rounds.map(|times| times.1)));
         println!("{name:<7}  {depth:>5}  {before:>17.0}  {after:>18.0}  {:>5.2}", after / before);
     }
 }

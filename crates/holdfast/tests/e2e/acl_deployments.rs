@@ -48,7 +48,9 @@ fn pair() -> [Server; 2] {
 }
 
 fn assert_nothing_denied(servers: &[&Server]) {
-    servers.iter().for_each(|server| assert_eq!(ask(server, "ACL LOG"), "[]"));
+    for server in servers {
+        assert_eq!(ask(server, "ACL LOG"), "[]");
+    }
 }
 
 #[test]

@@ -4,8 +4,9 @@ mod random_users;
 
 use crate::acl::{KEY_DENIED, log_in};
 use crate::support::proxy::{pool_config, proxy, start_pool};
+use crate::support::sentinel::monitor;
 use testkit::client::Client;
-use testkit::{Program, Server, ServerOptions, ports, until, wait_for_port};
+use testkit::{Server, ports, until, wait_for_port};
 
 /// A cluster of one node with these arguments, and an unrestricted client.
 pub(crate) fn cluster_node(arguments: &[&str]) -> (Server, Client) {
@@ -96,12 +97,8 @@ fn at_the_proxy_port_of_a_sentinel() {
     let (server, port) = (Server::start(), ports::reserve());
     let mut admin = server.client();
     admin.ok("ACL SETUSER sentinel on >pw allchannels +@all");
-    let config = format!(
-        "sentinel monitor db 127.0.0.1 {} 1\nsentinel proxy-port db {port}\n\
-         sentinel auth-user db sentinel\nsentinel auth-pass db pw",
-        server.port
-    );
-    let _sentinel = ServerOptions::new(Program::Holdfast).sentinel(&config).start();
+    let user = "sentinel auth-user db sentinel\nsentinel auth-pass db pw";
+    let _sentinel = monitor(&server, 1, &format!("sentinel proxy-port db {port}\n{user}")).start();
     wait_for_port(port);
     assert_enforced(port, &mut admin);
 }

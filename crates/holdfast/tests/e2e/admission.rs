@@ -3,9 +3,8 @@
 use crate::support::proxy::{proxy, start_pool};
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Shutdown, TcpStream, UdpSocket};
-use std::process::Command;
 use testkit::client::{request, requests};
-use testkit::{Server, TIMEOUT, TestDir, holdfast, ports, until};
+use testkit::{Server, TIMEOUT, TestDir, holdfast_command, ports, until};
 
 const PASSWORD: &str = "secret";
 const LOCAL: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -81,6 +80,10 @@ fn protected(port: &Port) {
     for first in ["ROLE", "AUTH default anything"] {
         port.expect(remote(), &requests([first]), "-DENIED Redis is running in protected mode");
     }
+    if port.kind == Kind::Server {
+        let denied = port.exchange(remote(), &requests(["PING"]));
+        assert!(denied.ends_with("from the outside.\r\n"), "{denied}");
+    }
     port.expect(LOCAL, &requests(["ROLE"]), "*");
 }
 
@@ -124,9 +127,7 @@ fn start(subcommand: &str, text: &str) -> Server {
         let (file, dir) = (dir.path("test.conf"), dir.data());
         let common = format!("port {port}\nbind 0.0.0.0\ndir {}\nprotected-mode no", dir.display());
         std::fs::write(&file, format!("{common}\n{text}\n")).expect("a file");
-        let mut command = Command::new(holdfast());
-        command.arg(subcommand).arg(file);
-        command
+        holdfast_command(&[subcommand, &file.to_string_lossy()])
     })
 }
 

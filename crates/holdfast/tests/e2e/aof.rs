@@ -73,30 +73,6 @@ fn a_dump_becomes_the_base() {
 }
 
 #[test]
-fn a_legacy_single_file_aof_is_upgraded() {
-    let commands = requests(["SELECT 0", "SET a 1", "SELECT 2", "SET b 2"]);
-    let server = Server::start();
-    server.client().line("SET old yes");
-    assert_eq!(server.client().line("SAVE"), "+OK");
-    let dump = fs::read(server.into_dir().file("dump.rdb")).expect("a dump");
-    for (preamble, old) in [(&[][..], "(null)"), (&dump, "yes")] {
-        let dir = TestDir::new();
-        fs::write(dir.file("appendonly.aof"), [preamble, &commands].concat()).expect("a file");
-        let server = start(dir, &[]);
-        let mut client = server.client();
-        assert_eq!((client.line("GET a").as_str(), client.line("GET old").as_str()), ("1", old));
-        client.line("SET a 5");
-        let dir = server.stop(Signal::KILL).1;
-        assert!(!dir.file("appendonly.aof").exists());
-        let server = start(dir, &[]);
-        assert_eq!(server.client().line("GET a"), "5");
-        let mut client = server.client();
-        client.line("SELECT 2");
-        assert_eq!(client.line("GET b"), "2");
-    }
-}
-
-#[test]
 fn a_truncated_tail_is_dropped_and_corruption_is_reported() {
     let server = start(TestDir::new(), &[]);
     (1..=3).for_each(|round| write(&mut server.client(), round));

@@ -7,8 +7,8 @@ use std::process::Command;
 use testkit::client::{Client, items, show};
 use testkit::connection::text;
 use testkit::{
-    Outcome, Process, Program, Server, ServerOptions, TestDir, holdfast, holdfast_command, ports,
-    until, wait_until,
+    Outcome, Process, Program, Server, ServerOptions, TestDir, holdfast, holdfast_command,
+    lossless, ports, until, wait_until,
 };
 
 /// The slot of the hash tag `{b}`, which the first of two nodes owns.
@@ -132,7 +132,9 @@ fn fill(client: &mut Client) -> Vec<&'static str> {
         "XDEL {b}stream 1-1".into(),
         "XGROUP CREATE {b}empty group $ MKSTREAM".into(),
     ];
-    writes.iter().for_each(|line| assert!(!client.line(line).starts_with('-'), "{line:.40}"));
+    for line in &writes {
+        assert!(!client.line(line).starts_with('-'), "{line:.40}");
+    }
     vec![
         "DEBUG DIGEST-VALUE {b}string {b}large {b}hll {b}list {b}set {b}zset {b}hash {b}stream",
         "PEXPIRETIME {b}string",
@@ -220,7 +222,9 @@ fn blocked_clients_and_shard_subscribers_are_sent_to_the_target() {
     wait_for(&pair.source, "INFO clients", "blocked_clients:1");
     assert_eq!(subscriber.line("SSUBSCRIBE {b}news"), "[ssubscribe {b}news :1]");
     let mut observers = [&pair.source, &pair.target].map(client);
-    observers.iter_mut().for_each(|it| drop(it.line("PSUBSCRIBE __key*")));
+    for observer in &mut observers {
+        observer.line("PSUBSCRIBE __key*");
+    }
     assert_eq!(pair.migrate(), "success");
     assert_eq!(show(&blocked.read()), pair.moved());
     assert_eq!(show(&subscriber.read()), "[sunsubscribe {b}news :0]");
@@ -326,8 +330,9 @@ fn the_keys_of_given_slots_are_listed_until_the_target_lists_them() {
     replica.process.signal(Signal::STOP);
     start_job(&pair.source, &pair.target);
     wait_for(&pair.source, "CLUSTER GETSLOTMIGRATIONS", "failover-granted");
-    let list =
-        |server| ["DBSIZE", "KEYS *", "KEYS {b}key", "SCAN 0"].map(|it| client(server).line(it));
+    let list = |server| {
+        ["DBSIZE", "KEYS *", "KEYS {b}key", "SCAN 0"].map(|line| client(server).line(line))
+    };
     let (all, none) =
         ([":1", "[{b}key]", "[{b}key]", "[0 [{b}key]]"], [":0", "[]", "[]", "[0 []]"]);
     assert_eq!([list(&pair.source), list(&pair.target)], [all, none]);
@@ -367,7 +372,9 @@ fn start_from_fixtures(keeps_line: impl Fn(&str) -> bool, rdb: Option<&[u8]>) ->
         let lines = nodes.split_inclusive('\n').filter(|line| keeps_line(line)).collect();
         let dir = TestDir::new();
         fs::write(dir.file("nodes.conf"), (0..3).fold(lines, renumber)).unwrap();
-        file.iter().for_each(|(name, bytes)| fs::write(dir.file(name), bytes).unwrap());
+        if let Some((name, bytes)) = file {
+            fs::write(dir.file(name), bytes).unwrap();
+        }
         let options = node(&["--cluster-node-timeout", "2000", "--appendonly", aof]);
         options.port(first + index).try_start_in(dir).expect("it starts")
     };
@@ -445,11 +452,8 @@ fn keys_from_an_old_file_do_not_return_with_their_slot() {
     let back = Pair { source: pair.target, target: pair.source };
     back.wait_for("CLUSTER INFO", "cluster_state:ok");
     let mut tool = reshard(&back, "--slots 1");
-    assert!(
-        !tool.wait().success() && tool.log().contains("Use --cluster-replace"),
-        "{}",
-        tool.log()
-    );
+    assert!(!tool.wait().success());
+    assert!(tool.log().contains("Use --cluster-replace"), "{}", tool.log());
     assert!(reshard(&back, "--slots 1 --replace").wait().success());
     assert_eq!(client(&back.target).line("MGET {b}deleted {b}kept"), "[(null) old]");
 }
@@ -458,13 +462,11 @@ fn keys_from_an_old_file_do_not_return_with_their_slot() {
 fn slots_leave_a_lossless_shard_only_for_another_one() {
     let pair = Pair::start(&[]);
     let replica = pair.add_replica(&pair.source);
-    let witnesses =
-        [&pair.source, &pair.target, &replica].map(|it| format!("127.0.0.1:{}", it.port));
-    let enable = ["CONFIG", "SET", "lossless-witnesses", &witnesses.join(" "), "lossless", "yes"];
-    assert_eq!(client(&pair.source).call(&enable), "+OK");
+    let witnesses = [&pair.source, &pair.target, &replica];
+    lossless::enable(&pair.source, witnesses).expect("lossless mode");
     wait_for(&pair.source, "SET {b}key 1", "+OK");
     assert!(pair.migrate().ends_with("in lossless mode, and the target node is not"));
-    assert_eq!(client(&pair.target).call(&enable), "+OK");
+    lossless::enable(&pair.target, witnesses).expect("lossless mode");
     assert_eq!(pair.migrate(), "success");
     assert_eq!(client(&pair.target).line("GET {b}key"), "1");
 }
@@ -477,9 +479,7 @@ fn the_first_import_of_a_lossless_shard_waits_for_its_in_sync_set() {
     let _replica = pair.add_replica(&empty);
     wait_for(&empty, "INFO replication", "min_slaves_good_slaves:1");
     wait_for(&pair.source, "CLUSTER NODES", &id(&empty));
-    let witnesses = [&pair.source, &pair.target, &empty].map(|it| format!("127.0.0.1:{}", it.port));
-    let enable = ["CONFIG", "SET", "lossless-witnesses", &witnesses.join(" "), "lossless", "yes"];
-    assert_eq!(client(&empty).call(&enable), "+OK");
+    lossless::enable(&empty, [&pair.source, &pair.target, &empty]).expect("lossless mode");
     ok(&pair.source, "SET {b}key 1");
     assert_eq!(migrate(&pair.source, &empty), "success");
     wait_for(&empty, "GET {b}key", "1");
@@ -490,7 +490,8 @@ fn the_first_import_of_a_lossless_shard_waits_for_its_in_sync_set() {
 fn a_lossless_shard_without_slots_imports_after_it_has_lost_its_files() {
     let pair = Pair::start(&[]);
     let port = ports::reserve();
-    let witnesses = [pair.source.port, pair.target.port, port].map(|it| format!("127.0.0.1:{it}"));
+    let witnesses =
+        [pair.source.port, pair.target.port, port].map(|port| format!("127.0.0.1:{port}"));
     let lossless = ["--lossless", "yes", "--lossless-witnesses", &witnesses.join(" ")];
     let mut empty =
         node(&lossless).args(&["--cluster-allow-replica-migration", "no"]).port(port).start();
@@ -498,8 +499,7 @@ fn a_lossless_shard_without_slots_imports_after_it_has_lost_its_files() {
     wait_for(&pair.source, "CLUSTER NODES", &id(&empty));
     ok(&pair.source, "SET {b}key 1");
     assert_eq!(migrate(&pair.source, &empty), "success");
-    let enable = ["CONFIG", "SET", "lossless-witnesses", lossless[3], "lossless", "yes"];
-    assert_eq!(client(&pair.source).call(&enable), "+OK");
+    lossless::enable(&pair.source, [&pair.source, &pair.target, &empty]).expect("lossless mode");
     assert_eq!(migrate(&empty, &pair.source), "success");
     empty.process.kill();
     empty.restart();
@@ -514,12 +514,12 @@ fn a_job_fails_with_the_reason_why_its_lossless_target_accepts_no_writes() {
     let pair = Pair::start(&[]);
     let replica = pair.add_replica(&pair.target);
     let third = Server::start();
-    let witnesses = [&pair.target, &replica, &third].map(|it| format!("127.0.0.1:{}", it.port));
-    let enable = ["CONFIG", "SET", "lossless-witnesses", &witnesses.join(" "), "lossless", "yes"];
-    assert_eq!(client(&pair.target).call(&enable), "+OK");
+    lossless::enable(&pair.target, [&pair.target, &replica, &third]).expect("lossless mode");
     wait_for(&pair.target, "INFO", "lossless_copies:2");
     ok(&pair.source, "SET {b}key 1");
-    [&replica, &third].into_iter().for_each(|it| it.process.signal(Signal::STOP));
+    for server in [&replica, &third] {
+        server.process.signal(Signal::STOP);
+    }
     for node in [&pair.source, &pair.target] {
         ok(node, "CONFIG SET cluster-node-timeout 3000");
     }
@@ -535,7 +535,8 @@ fn a_job_fails_with_the_reason_why_its_lossless_target_accepts_no_writes() {
 fn reshard_waits_for_the_replicas_of_a_new_node() {
     let pair = Pair::start(&[]);
     let new = node(&["--min-replicas-to-write", "1"]).start();
-    let [new_address, seed] = [&new, &pair.source].map(|it| format!("127.0.0.1:{}", it.port));
+    let [new_address, seed] =
+        [&new, &pair.source].map(|server| format!("127.0.0.1:{}", server.port));
     Outcome::of(&mut holdfast_command(&["cluster", "add-node", &new_address, &seed]))
         .assert_code(0);
     ok(&pair.target, "CONFIG SET min-replicas-to-write 1");
@@ -567,14 +568,18 @@ fn rebalance_by_load_spreads_the_busy_slots() {
     let nodes = Nodes::cluster(Program::Holdfast, 3);
     let mut first = nodes.nodes[0].client();
     let keys = (0..).map(|n| format!("key:{n}"));
-    let keys: Vec<_> = keys.filter(|it| wire::slot::slot(it.as_bytes()) < 5000).take(9).collect();
-    keys.iter().for_each(|key| drop(first.line(&format!("SETRANGE {key} 500000 x"))));
+    let keys: Vec<_> = keys.filter(|key| wire::slot::slot(key.as_bytes()) < 5000).take(9).collect();
+    for key in &keys {
+        first.line(&format!("SETRANGE {key} 500000 x"));
+    }
     std::thread::scope(|scope| {
         let line = format!("rebalance {} --by load", nodes.at(1));
         let nodes = &nodes;
         let tool = scope.spawn(move || nodes.expect(0, &line, "Measuring the load"));
         while !tool.is_finished() {
-            keys.iter().for_each(|key| drop(first.line(&format!("BITCOUNT {key}"))));
+            for key in &keys {
+                first.line(&format!("BITCOUNT {key}"));
+            }
         }
     });
     let counts = [0, 1, 2].map(|index| nodes.keys(&[index]));
@@ -586,7 +591,7 @@ fn rebalance_evens_out_memory_and_del_node_drains_a_primary() {
     let nodes = Nodes::cluster(Program::Holdfast, 4);
     let (seed, mut first) = (nodes.at(1), nodes.nodes[0].client());
     let keys =
-        (0..).map(|n| format!("key:{n}")).filter(|it| wire::slot::slot(it.as_bytes()) < 5000);
+        (0..).map(|n| format!("key:{n}")).filter(|key| wire::slot::slot(key.as_bytes()) < 5000);
     keys.take(400).for_each(|key| drop(first.line(&format!("SET {key} {}", "x".repeat(5000)))));
     nodes.expect(0, &format!("add-node {} {seed}", nodes.at(3)), "[OK] New node added correctly.");
     nodes.expect(1, &format!("rebalance {seed} --by size"), "expects slots, memory or load");

@@ -7,11 +7,12 @@ mod location;
 mod preload;
 mod target;
 
-use crate::support::backup::wait_for_files;
 use crate::support::backup::{at, backup, contents, follow, location, populate, restore};
+use crate::support::backup::{follow_command, wait_for_files};
 use crate::support::cluster::Up;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use testkit::client::Client;
 use testkit::{Outcome, Process, Server, TestDir, holdfast_command, tree, wait_until};
 
@@ -32,9 +33,10 @@ impl Site {
         self.source.client().integer("INCR count");
     }
 
-    fn follow_words(&self, more: &[&str]) -> Vec<String> {
-        let words = ["backup", "create", "--follow", &at(self.source.port), &location(&self.dir)];
-        words.iter().chain(more).map(|word| word.to_string()).collect()
+    /// Starts `--follow` through `command`, which has no arguments yet, without waiting.
+    fn spawn(&self, mut command: Command, more: &[&str]) -> Process {
+        command.args(follow_command(self.source.port, &self.dir, more).get_args());
+        self.dir.spawn(command)
     }
 
     /// Starts `--follow`, and waits for a snapshot.
@@ -44,9 +46,7 @@ impl Site {
 
     /// Starts `--follow` without waiting.
     fn resume(&self, more: &[&str]) -> Process {
-        let mut command = holdfast_command(&[]);
-        command.args(self.follow_words(more));
-        self.dir.spawn(command)
+        self.dir.spawn(follow_command(self.source.port, &self.dir, more))
     }
 
     fn wait_for_snapshots(&self, follower: &Process, count: usize) {
@@ -94,7 +94,7 @@ fn copy(from: &Path, to: &Path) {
 pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut all: Vec<_> =
-        entries.flat_map(|it| if it.is_dir() { files(&it) } else { vec![it] }).collect();
+        entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect();
     all.sort();
     all
 }
@@ -193,7 +193,9 @@ fn a_damaged_backup_is_found_before_the_target_is_changed() {
             "Use a newer Holdfast",
         ),
     ] {
-        content.map_or_else(|| fs::remove_file(path), |it| fs::write(path, it)).expect("a change");
+        content
+            .map_or_else(|| fs::remove_file(path), |bytes| fs::write(path, bytes))
+            .expect("a change");
         for words in
             [&["verify", &location][..], &["restore", &location, &address, "--replace", "--yes"]]
         {
@@ -225,19 +227,6 @@ fn the_documented_users_suffice() {
     }
     let (address, location) = (at(cluster.port), location(&dir));
     backup(&["create", "--user", "backup", "--pass", "PASSWORD", &address, &location], 0);
-    backup(
-        &[
-            "restore",
-            "--user",
-            "restore",
-            "--pass",
-            "PASSWORD",
-            "--replace",
-            "--yes",
-            &location,
-            &address,
-        ],
-        0,
-    );
+    restore(&dir, cluster.port, &["--user", "restore", "--pass", "PASSWORD"], 0);
     assert_eq!(contents(cluster.port + 500), before);
 }

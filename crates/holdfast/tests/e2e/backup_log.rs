@@ -1,27 +1,23 @@
 //! `holdfast backup create --follow`, and restores from its log.
 
 use crate::backup::files;
-use crate::support::backup::wait_for_archive;
 use crate::support::backup::{at, backup, contents, follow, location, populate, restore};
+use crate::support::backup::{follow_command, wait_for_archive};
 use crate::support::cluster::Up;
 use crate::support::metrics;
 use rustix::process::{Signal, kill_process};
 use std::fs;
 use testkit::client::Client;
-use testkit::{Outcome, Server, TestDir, holdfast_command, ports, tree, wait_until};
+use testkit::{Server, TestDir, ports, tree, wait_until};
 
 /// The `--time` that undoes the first event.
 fn before_first_event(location: &str) -> String {
     backup(&["list", "--events", location], 0).split('\'').nth(1).expect("an event").into()
 }
 
-fn source() -> Server {
-    Server::with(&["--repl-diskless-sync-delay", "0"])
-}
-
 #[test]
 fn a_flushall_is_found_and_undone_on_another_topology() {
-    let (server, cluster, dir) = (source(), Up::with_node_timeout(30_000), TestDir::new());
+    let (server, cluster, dir) = (Server::with(&[]), Up::with_node_timeout(30_000), TestDir::new());
     let port = ports::reserve();
     let _follower = follow(server.port, &dir, &["--metrics", &at(port)]);
     populate(server.port);
@@ -52,7 +48,7 @@ fn a_flushall_is_found_and_undone_on_another_topology() {
 
 #[test]
 fn keys_that_have_expired_since_are_there_for_the_writes_that_renew_them() {
-    let (server, target, dir) = (source(), Server::start(), TestDir::new());
+    let (server, target, dir) = (Server::with(&[]), Server::start(), TestDir::new());
     let mut client = server.client();
     // The source then keeps expired keys, as if the following writes had come in time.
     client.lines(&[
@@ -76,15 +72,12 @@ fn the_log_continues_through_migrations_failovers_and_restarts() {
     let (cluster, target, dir) = (Up::with(&["--lossless"]), Server::start(), TestDir::new());
     let (proxy, mut follower) = (cluster.port + 500, follow(cluster.port + 1, &dir, &[]));
     let write = |round: u32| {
-        let lines: Vec<String> = (0..1000).map(|it| format!("APPEND key:{it} {round}")).collect();
-        assert!(Client::connect(proxy).lines(&lines).iter().all(|it| it.starts_with(':')));
+        let lines: Vec<String> = (0..1000).map(|n| format!("APPEND key:{n} {round}")).collect();
+        assert!(Client::connect(proxy).lines(&lines).iter().all(|reply| reply.starts_with(':')));
     };
     populate(proxy);
-    let [from, to] = [1, 2].map(|it| cluster.query(it, &["cluster", "myid"]).trim().to_string());
     for (round, slots) in ["2000", "3462"].into_iter().enumerate() {
-        let words =
-            ["cluster", "reshard", &at(cluster.port), "--from", &from, "--to", &to, "--yes"];
-        Outcome::of(holdfast_command(&words).args(["--slots", slots])).assert_code(0);
+        cluster.reshard(1, 2, &["--slots", slots]).assert_code(0);
         write(round as u32);
     }
     // The source's servers join the target's shard, and their backlogs begin at that resync.
@@ -92,20 +85,14 @@ fn the_log_continues_through_migrations_failovers_and_restarts() {
     wait_for_archive(&dir);
     write(2);
     kill_process(cluster.pid(2), Signal::KILL).expect("a process");
-    let serves = |it: &u16| cluster.query(*it, &["info"]).contains("lossless_serving:1");
+    let serves = |node: &u16| cluster.query(*node, &["info"]).contains("lossless_serving:1");
     wait_until("the failover", || [0, 1, 3, 4, 5].into_iter().filter(serves).count() == 2);
     write(3);
     wait_for_archive(&dir);
     assert!(!follower.log().contains("gap"), "{}", follower.log());
     follower.kill();
     write(4);
-    let _follower = dir.spawn(holdfast_command(&[
-        "backup",
-        "create",
-        "--follow",
-        &at(cluster.port),
-        &location(&dir),
-    ]));
+    let _follower = dir.spawn(follow_command(cluster.port, &dir, &[]));
     wait_for_archive(&dir);
     assert_eq!(files(&dir.file("backups/manifests")).len(), 1);
     restore(&dir, target.port, &[], 0);
@@ -117,9 +104,7 @@ fn a_migration_key_by_key_is_reported_as_a_gap() {
     let (cluster, target, dir) = (Up::with_node_timeout(30_000), Server::start(), TestDir::new());
     populate(cluster.port + 500);
     let mut follower = follow(cluster.port, &dir, &[]);
-    let [from, to] = [1, 2].map(|it| cluster.query(it, &["cluster", "myid"]).trim().to_string());
-    let words = ["cluster", "reshard", &at(cluster.port), "--from", &from, "--to", &to, "--yes"];
-    Outcome::of(holdfast_command(&words).args(["--slots", "200", "--key-by-key"])).assert_code(0);
+    cluster.reshard(1, 2, &["--slots", "200", "--key-by-key"]).assert_code(0);
     follower.wait_for_log("The log has a gap").expect("a gap");
     for _ in 0..2 {
         restore(&dir, target.port, &[], 0);
@@ -131,7 +116,7 @@ fn a_migration_key_by_key_is_reported_as_a_gap() {
 #[test]
 fn a_write_that_is_not_committed_is_not_archived() {
     let (set, target, dir) = (Up::with(&["--replica-set"]), Server::start(), TestDir::new());
-    let is_primary = |it: &u16| set.query(*it, &["role"]).starts_with("master");
+    let is_primary = |node: &u16| set.query(*node, &["role"]).starts_with("master");
     let primary = (0..3).find(is_primary).expect("a primary");
     let mut follower = follow(set.port, &dir, &[]);
     let mut client = Client::connect(set.port + primary);
@@ -139,8 +124,8 @@ fn a_write_that_is_not_committed_is_not_archived() {
     wait_for_archive(&dir);
     let signal = |signal| {
         (0..3)
-            .filter(|it| *it != primary)
-            .for_each(|it| kill_process(set.pid(it), signal).expect("a process"));
+            .filter(|node| *node != primary)
+            .for_each(|node| kill_process(set.pid(node), signal).expect("a process"));
     };
     signal(Signal::STOP);
     client.send(b"SET doubtful 1\r\n");
@@ -155,18 +140,12 @@ fn a_write_that_is_not_committed_is_not_archived() {
 
 #[test]
 fn old_files_are_deleted_and_a_damaged_log_changes_nothing() {
-    let (server, dir) = (source(), TestDir::new());
+    let (server, dir) = (Server::with(&[]), TestDir::new());
     let mut follower = follow(server.port, &dir, &["--snapshot-every", "1s", "--keep", "1s"]);
     let first = files(&dir.file("backups"));
     wait_until("the deletion", || first.iter().all(|file| !file.exists()));
     follower.kill();
-    let mut follower = dir.spawn(holdfast_command(&[
-        "backup",
-        "create",
-        "--follow",
-        &at(server.port),
-        &location(&dir),
-    ]));
+    let mut follower = dir.spawn(follow_command(server.port, &dir, &[]));
     for _ in 0..2 {
         server.client().integer("INCR count");
         wait_for_archive(&dir);
@@ -183,7 +162,7 @@ fn old_files_are_deleted_and_a_damaged_log_changes_nothing() {
         [(Some(flipped), "damaged"), (Some(other), "another number"), (None, "No such file")]
     {
         content
-            .map_or_else(|| fs::remove_file(segment), |it| fs::write(segment, it))
+            .map_or_else(|| fs::remove_file(segment), |bytes| fs::write(segment, bytes))
             .expect("a change");
         for said in [backup(&["verify", &location(&dir)], 1), restore(&dir, server.port, &[], 1)] {
             assert!(said.contains(message), "{said}");
@@ -212,7 +191,7 @@ fn values_above_the_limits_of_the_target_are_restored_from_a_snapshot_and_the_lo
 
 #[test]
 fn the_log_of_an_idle_server_is_not_taken_over_for_another() {
-    let (idle, other, dir) = (source(), source(), TestDir::new());
+    let (idle, other, dir) = (Server::with(&[]), Server::with(&[]), TestDir::new());
     let mut first = follow(idle.port, &dir, &[]);
     let said = backup(&["create", "--follow", &at(other.port), &location(&dir)], 1);
     assert!(said.contains("another process is writing") && first.exit_status().is_none(), "{said}");

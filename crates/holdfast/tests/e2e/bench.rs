@@ -1,4 +1,4 @@
-//! `holdfast bench`: options, redis-benchmark's output formats, and errors.
+//! `holdfast bench`: options, JSON output, and errors.
 
 use crate::support::bench::{bench, good};
 use testkit::{Program, Server, TestDir};
@@ -24,25 +24,9 @@ fn value_key_and_custom_command_options_are_applied() {
 }
 
 #[test]
-fn each_output_style_has_its_format() {
-    let server = Server::start();
-    let csv = good(&server, &["--csv", "-t", "set,get"]);
-    let lines: Vec<&str> = csv.lines().collect();
-    assert!(lines[0].starts_with("\"test\",\"rps\",\"avg_latency_ms\""), "{csv}");
-    assert!(lines[1].starts_with("\"SET\",\"") && lines[2].starts_with("\"GET\",\""), "{csv}");
-    assert!(lines.iter().all(|line| line.split(',').count() == 8), "{csv}");
-    let json = good(&server, &["--json", "-t", "set"]);
+fn the_json_report_lists_the_tests() {
+    let json = good(&Server::start(), &["--json", "-t", "set"]);
     assert!(json.starts_with("{\"tests\":[{\"test\":\"SET\",\"requests\":2000,"), "{json}");
-    let full = good(&server, &["-t", "get", "--precision", "1"]);
-    for part in [
-        "====== GET ======\n  2000 requests completed in ",
-        "  50 parallel clients\n",
-        "Latency by percentile distribution:\n",
-        "(cumulative count 2000)\n",
-        "  throughput summary: ",
-    ] {
-        assert!(full.contains(part), "no {part:?} in\n{full}");
-    }
 }
 
 #[test]

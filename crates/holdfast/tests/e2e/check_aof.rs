@@ -69,7 +69,9 @@ fn a_truncation_deletes_the_lossless_copy_id() {
         fs::create_dir(dir.file("appendonlydir")).expect("a directory");
         fs::write(dir.file("appendonlydir/a.aof"), &broken).expect("a file");
         let names = ["lossless-6379.conf", "lossless-6380.conf", "witness-6379.conf"];
-        names.iter().for_each(|name| fs::write(dir.file(name), STATE).expect("a file"));
+        for name in names {
+            fs::write(dir.file(name), STATE).expect("a file");
+        }
         let mut command = holdfast_command(&["check-aof"]);
         command.args(args).arg("a.aof").current_dir(dir.file("appendonlydir"));
         assert_eq!(run_with_input(&mut command, answer).status.success(), is_truncated, "{args:?}");

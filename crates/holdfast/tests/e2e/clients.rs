@@ -140,7 +140,8 @@ fn maxclients_can_be_set_at_runtime() {
     let _second = server.client();
     admin.wait_for_info("connected_clients", "2");
     assert_eq!(server.client().rest(), r"-ERR max number of clients reached\r\n");
-    assert_eq!(admin.line("CONFIG SET maxclients 3"), "+OK");
+    assert_ne!(admin.info("rejected_connections"), "0");
+    admin.ok("CONFIG SET maxclients 3");
     assert_eq!(server.client().line("PING"), "+PONG");
 }
 

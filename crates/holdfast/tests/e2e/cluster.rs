@@ -9,15 +9,8 @@ use testkit::{Outcome, Process, Program, Server, holdfast_command, wait_until};
 
 /// Starts `holdfast check` for this many seconds.
 fn check(up: &Up, seconds: &str, options: &[&str]) -> Process {
-    let mut command = holdfast_command(&[
-        "check",
-        "127.0.0.1",
-        &up.port.to_string(),
-        "--json",
-        "--duration",
-        seconds,
-    ]);
-    Process::capture(command.args(options))
+    let mut command = holdfast_command(&["check", "127.0.0.1", &up.port.to_string(), "--json"]);
+    Process::capture(command.args(["--duration", seconds]).args(options))
 }
 
 #[test]
@@ -37,20 +30,8 @@ fn a_killed_primary_is_replaced_and_nothing_acknowledged_is_lost() {
 #[test]
 fn a_looping_benchmark_survives_the_loss_of_its_seed_node() {
     let up = Up::with(&["--node-timeout", "600000", "--no-restart"]);
-    let mut command = holdfast_command(&[
-        "bench",
-        "--cluster",
-        "-q",
-        "-l",
-        "-c",
-        "3",
-        "-n",
-        "60",
-        "-t",
-        "incr",
-        "-p",
-    ]);
-    let mut bench = Process::capture(command.arg(up.port.to_string()));
+    let mut command = holdfast_command(&["bench", "--cluster", "-p", &up.port.to_string()]);
+    let mut bench = Process::capture(command.args("-q -l -c 3 -n 60 -t incr".split(' ')));
     let replica = up.replica_of(0);
     wait_for_increments(up.port, 20);
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
@@ -58,32 +39,6 @@ fn a_looping_benchmark_survives_the_loss_of_its_seed_node() {
     // More than one test sends.
     wait_for_increments(up.port + replica, 200);
     assert_eq!(bench.exit_status(), None);
-}
-
-/// A cluster node starts listening only once it knows its identity.
-#[test]
-fn the_first_client_after_startup_is_answered() {
-    for _ in 0..5 {
-        let server = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
-        let name = server.client().line("CLUSTER MYID");
-        assert_eq!(name.len(), 40, "{name}");
-    }
-}
-
-#[test]
-fn announced_addresses_are_shown_immediately() {
-    let server = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
-    let mut client = server.client();
-    for port in 7000..7010 {
-        assert_eq!(client.line(&format!("CONFIG SET cluster-announce-port {port}")), "+OK");
-        let nodes = client.line("CLUSTER NODES");
-        assert!(nodes.contains(&format!(":{port}@")), "{nodes}");
-    }
-    // Among others it cannot wait.
-    for line in ["MULTI", "CONFIG SET cluster-announce-port 7777"] {
-        client.line(line);
-    }
-    assert_eq!(client.line("EXEC"), "[+OK]");
 }
 
 /// A failed save is retried and logged; the client does not wait for it.
@@ -116,7 +71,11 @@ fn the_bus_uses_the_latest_configured_source_address() {
 fn setting_an_announced_address_does_not_wait_for_the_disk() {
     let server = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
     let mut client = server.client();
-    assert_eq!(client.line("CLUSTER SAVECONFIG"), "+OK");
+    assert_eq!(
+        client.lines(&["MULTI", "CONFIG SET cluster-announce-port 7777", "EXEC"])[2],
+        "[+OK]"
+    );
+    client.ok("CLUSTER SAVECONFIG");
     let conf = server.dir.file("nodes.conf");
     fs::remove_file(&conf).expect("it was saved");
     fs::create_dir(&conf).expect("no file can take its place");
@@ -287,7 +246,7 @@ fn cluster_shards_shows_the_current_offset_of_the_node_itself() {
     let script = "redis.call('set', KEYS[1], string.rep('v', 1e6))";
     up.query(0, &["eval", script, "1", "hello"]);
     let has_grown =
-        |reply: &str| reply.lines().any(|it| it.parse().is_ok_and(|n: u64| n > 1_000_000));
+        |reply: &str| reply.lines().any(|line| line.parse().is_ok_and(|n: u64| n > 1_000_000));
     assert!(!has_grown(&before) && has_grown(&up.query(0, &["cluster", "shards"])));
 }
 

@@ -1,7 +1,8 @@
 //! `cluster-databases`, through the proxy, both kinds of migration, a failover and a backup.
 
-use crate::support::backup::{at, backup, location};
+use crate::support::backup::{at, backup, location, restore};
 use crate::support::cluster::Up;
+use crate::support::replication::replica_of;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use testkit::client::Client;
 use testkit::{Outcome, Program, Server, ServerOptions, TestDir, holdfast_command};
@@ -11,6 +12,15 @@ const KEYS: usize = 3000;
 
 fn cluster() -> Up {
     Up::with(&["--cluster-databases", "4"])
+}
+
+impl Up {
+    /// Runs `holdfast cluster reshard` from one node to another.
+    pub(crate) fn reshard(&self, from: u16, to: u16, options: &[&str]) -> Outcome {
+        let [from, to] = [from, to].map(|node| self.query(node, &["cluster", "myid"]));
+        let mut command = holdfast_command(&["cluster", "reshard", &at(self.port), "--yes"]);
+        Outcome::of(command.args(["--from", from.trim(), "--to", to.trim()]).args(options))
+    }
 }
 
 fn connect(cluster: &Up, db: usize) -> Client {
@@ -26,7 +36,7 @@ fn key(number: usize) -> String {
 
 /// The same line for each key of a database.
 fn lines(db: usize, line: &str) -> Vec<String> {
-    (0..KEYS / (1 + db * db)).map(|it| line.replace("KEY", &key(it))).collect()
+    (0..KEYS / (1 + db * db)).map(|number| line.replace("KEY", &key(number))).collect()
 }
 
 fn assert_values(cluster: &Up, rounds: usize) {
@@ -45,28 +55,26 @@ fn each_database_keeps_its_keys_through_migrations_a_failover_and_a_restore() {
     for (db, client) in &mut clients {
         client.lines(&lines(*db, &format!("SET KEY {}", 1_000_000 * *db)));
     }
-    let ids = [0, 1, 2].map(|it| cluster.query(it, &["cluster", "myid"]).trim().to_string());
     let rounds = std::thread::scope(|scope| {
         let writer = scope.spawn(|| {
             let round = |_: &usize| {
-                clients.iter_mut().for_each(|(db, it)| drop(it.lines(&lines(*db, "INCR KEY"))));
+                for (db, client) in &mut clients {
+                    client.lines(&lines(*db, "INCR KEY"));
+                }
             };
             (0..).take_while(|_| !is_done.load(Relaxed)).inspect(round).count()
         });
-        let reshard = |to: &str, more: &[&str]| {
-            let words = ["cluster", "reshard", &at(cluster.port), "--from", &ids[0], "--to", to];
-            Outcome::of(holdfast_command(&words).arg("--yes").args(more))
-        };
         let outcomes = [
-            reshard(&ids[1], &["--slots", "3290"]),
-            reshard(&ids[2], &["--slots", "20", "--key-by-key"]),
+            cluster.reshard(0, 1, &["--slots", "3290"]),
+            cluster.reshard(0, 2, &["--slots", "20", "--key-by-key"]),
         ];
         is_done.store(true, Relaxed);
-        outcomes.into_iter().for_each(|it| drop(it.assert_code(0)));
+        for outcome in outcomes {
+            outcome.assert_code(0);
+        }
         writer.join().expect("a count")
     });
-    let words = ["cluster", "reshard", &at(cluster.port), "--from", &ids[2], "--to", &ids[1]];
-    Outcome::of(holdfast_command(&words).args(["--slots", "20", "--yes"])).assert_code(0);
+    cluster.reshard(2, 1, &["--slots", "20"]).assert_code(0);
     let replica = cluster.replica_of(1);
     cluster.query(replica, &["cluster", "failover"]);
     cluster.wait_for_text(replica, &["role"], "master");
@@ -74,7 +82,7 @@ fn each_database_keeps_its_keys_through_migrations_a_failover_and_a_restore() {
 
     let dir = TestDir::new();
     backup(&["create", &at(cluster.port), &location(&dir)], 0);
-    backup(&["restore", "--replace", "--yes", &location(&dir), &at(cluster.port)], 0);
+    restore(&dir, cluster.port, &[], 0);
     assert_values(&cluster, rounds);
 }
 
@@ -117,7 +125,7 @@ fn a_node_with_fewer_databases_gets_no_key_in_another() {
     }
     first.repeat_until("DEL a", ":0");
     first.lines(&["SELECT 3", "SET {06S}a x"]);
-    let [from, to] = [&mut first, &mut second].map(|it| it.line("CLUSTER MYID"));
+    let [from, to] = [&mut first, &mut second].map(|client| client.line("CLUSTER MYID"));
     for mode in [&[][..], &["--key-by-key"]] {
         let words = ["cluster", "reshard", &at(large.port), "--from", &from, "--to", &to, "--yes"];
         let outcome = Outcome::of(holdfast_command(&words).args(["--slots", "1"]).args(mode));
@@ -131,8 +139,7 @@ fn a_node_with_fewer_databases_gets_no_key_in_another() {
 #[test]
 fn a_replica_applies_nothing_after_a_select_that_it_cannot_follow() {
     let primary = Server::with(&["--repl-diskless-sync-delay", "0"]);
-    let port = primary.port.to_string();
-    let replica = Server::with(&["--databases", "2", "--replicaof", "127.0.0.1", &port]);
+    let replica = replica_of(&primary, &["--databases", "2"]);
     let mut client = replica.client();
     client.wait_for_info("master_link_status", "up");
     primary.client().lines(&["SET a zero", "SELECT 9", "SET a nine"]);

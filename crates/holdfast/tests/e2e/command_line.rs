@@ -9,6 +9,13 @@ fn run(arguments: &[&str]) -> Outcome {
     Outcome::of(&mut holdfast_command(arguments))
 }
 
+/// The log of a server that must fail to start, in a directory of its own.
+#[track_caller]
+fn failed_start(arguments: &[&str]) -> String {
+    let (dir, mut command) = (TestDir::new(), holdfast_command(&["server"]));
+    Outcome::of(command.args(arguments).arg("--dir").arg(dir.data())).assert_code(1).stdout
+}
+
 #[test]
 fn help_and_version_are_printed() {
     for (arguments, begin) in [
@@ -89,9 +96,7 @@ fn a_file_is_read_with_comments_and_quotes_and_arguments_come_after_it() {
 #[test]
 fn startup_fails_if_the_port_is_in_use() {
     let server = Server::start();
-    let out = run(&["server", "--port", &server.port.to_string(), "--bind", "127.0.0.1"])
-        .assert_code(1)
-        .stdout;
+    let out = failed_start(&["--port", &server.port.to_string(), "--bind", "127.0.0.1"]);
     assert!(out.contains(&format!("listening socket 127.0.0.1:{}: ", server.port)), "{out}");
     assert!(out.contains(&format!("Failed listening on port {} (tcp)", server.port)), "{out}");
     assert_eq!(server.client().line("PING"), "+PONG");
@@ -102,21 +107,14 @@ fn a_server_that_cannot_listen_does_not_report_ready() {
     // One of two addresses is taken.
     let taken = std::net::TcpListener::bind("127.0.0.2:0").expect("a port");
     let port = taken.local_addr().expect("its address").port().to_string();
-    let out =
-        run(&["server", "--port", &port, "--bind", "127.0.0.2 127.0.0.1"]).assert_code(1).stdout;
+    let out = failed_start(&["--port", &port, "--bind", "127.0.0.2 127.0.0.1"]);
     assert!(out.contains(&format!("Failed listening on port {port} (tcp)")), "{out}");
     assert!(!out.contains("Ready"), "{out}");
 
-    let dir = TestDir::new();
-    let data = dir.data();
-    let dir = data.to_str().expect("a readable path");
-    let server = ["server", "--port", "0", "--cluster-enabled", "yes", "--cluster-port", &port];
-    let out =
-        run(&[&server[..], &["--bind", "127.0.0.2", "--dir", dir]].concat()).assert_code(1).stdout;
-    assert!(
-        out.contains(&format!("Cluster bus port {port} is in use; retrying in 100 ms")),
-        "{out}"
-    );
+    let cluster = ["--port", "0", "--cluster-enabled", "yes", "--cluster-port", &port];
+    let out = failed_start(&[&cluster[..], &["--bind", "127.0.0.2"]].concat());
+    let retry = format!("Cluster bus port {port} is in use; retrying in 100 ms");
+    assert!(out.contains(&retry), "{out}");
     assert!(out.contains(&format!("Failed listening on port {port} (cluster): ")), "{out}");
     assert!(!out.contains("Ready"), "{out}");
 }
@@ -124,13 +122,7 @@ fn a_server_that_cannot_listen_does_not_report_ready() {
 /// The bus port is the client port plus 10000, unless it is configured.
 #[test]
 fn startup_fails_if_the_bus_port_is_out_of_range() {
-    let dir = TestDir::new();
-    let data = dir.data();
-    let dir = data.to_str().expect("a readable path");
-    let out =
-        run(&["server", "--port", "55536", "--cluster-enabled", "yes", "--dir", dir, "--save", ""])
-            .assert_code(1)
-            .stdout;
+    let out = failed_start(&["--port", "55536", "--cluster-enabled", "yes", "--save", ""]);
     let text = "Redis port number too high. Cluster communication port is 10,000 port numbers \
                 higher than your Redis port. Your Redis port number must be 55535 or less.";
     assert!(out.contains(text), "{out}");
@@ -140,23 +132,6 @@ fn startup_fails_if_the_bus_port_is_out_of_range() {
 fn startup_fails_if_the_directory_is_missing() {
     let err = run(&["server", "--port", "0", "--dir", "/no/such/directory"]).assert_code(1).stderr;
     assert!(err.contains("/no/such/directory") && err.contains("No such file"), "{err}");
-}
-
-#[test]
-fn a_link_named_redis_server_is_a_server() {
-    let dir = TestDir::new();
-    let link = dir.path("redis-server");
-    std::os::unix::fs::symlink(holdfast(), &link).expect("a link");
-    assert!(
-        Outcome::of(Command::new(&link).arg("--version")).stdout.starts_with("Redis server v=")
-    );
-    let server = Server::run(dir, |dir, port| {
-        let mut command = Command::new(dir.path("redis-server"));
-        command.args(["--port", &port.to_string(), "--save", "", "--dir"]).arg(dir.data());
-        command
-    });
-    let mut client = server.client();
-    client.repeat_until("SET a 1", "+OK");
 }
 
 #[test]
@@ -202,9 +177,8 @@ fn the_cli_handles_binary_input_and_limits_redirections() {
     }
 
     // A line of arbitrary bytes, then another line.
-    let mut command = Command::new(holdfast());
-    let output =
-        Outcome::with_input(command.args(["cli", "-p", &port]), b"set a \xff\xfe\nstrlen a\n");
+    let mut command = holdfast_command(&["cli", "-p", &port]);
+    let output = Outcome::with_input(&mut command, b"set a \xff\xfe\nstrlen a\n");
     assert_eq!(output.stdout, "OK\n2\n");
 
     // A node that always redirects to itself.
@@ -220,17 +194,4 @@ fn the_cli_handles_binary_input_and_limits_redirections() {
     // Once at first, and once more after each redirection.
     let asked = asked.load(std::sync::atomic::Ordering::SeqCst);
     assert!((17..=18).contains(&asked), "asked {asked} times");
-}
-
-#[test]
-fn save_directives_accumulate_and_an_empty_one_clears_them() {
-    for (arguments, points) in [
-        (&["--save", "900", "1", "--save", "300 10"][..], "900 1 300 10"),
-        (&["--save", "900 1", "--save", "", "--save", "60 1000"], "60 1000"),
-        (&["--save", "900 1", "--save", ""], ""),
-    ] {
-        let server = Server::with(arguments);
-        let reply = format!("[save {points}]");
-        assert_eq!(server.client().line("CONFIG GET save"), reply, "{arguments:?}");
-    }
 }

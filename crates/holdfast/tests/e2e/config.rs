@@ -1,5 +1,6 @@
 //! Directives: accepted and rejected values, CONFIG SET and CONFIG REWRITE.
 
+use crate::support::replication::replica_of;
 use std::fs;
 use std::process::Command;
 use testkit::client::{requests, show};
@@ -59,9 +60,7 @@ fn config_rewrite_output_can_be_reloaded() {
         );
         let file = dir.path("server.conf");
         fs::write(&file, text).expect("a file");
-        let mut command = Command::new(holdfast());
-        command.arg("server").arg(file);
-        command
+        holdfast_command(&["server", &file.to_string_lossy()])
     });
     let mut client = server.client();
     assert_eq!(client.call(&["CONFIG", "GET", "slowlog-max-len"]), "[slowlog-max-len 7]");
@@ -120,7 +119,7 @@ fn percentiles_follow_the_settings() {
 fn renamed_commands_work_when_blocking_or_large() {
     let directives = "rename-command SET st\nrename-command APPEND SET";
     let primary = ServerOptions::new(Program::Holdfast).config(directives).start();
-    let replica = Server::with(&["--replicaof", "127.0.0.1", &primary.port.to_string()]);
+    let replica = replica_of(&primary, &[]);
     let (mut client, mut other) = (primary.client(), primary.client());
     let large = "x".repeat(2 << 20);
     assert_eq!(client.call(&["ST", "big", &large]), "+OK");

@@ -1,6 +1,7 @@
 //! RDB and AOF files that are corrupt or cannot be written.
 
 use crate::support::aof::{LOG, part};
+use crate::support::replication::replica_of;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
@@ -79,10 +80,8 @@ fn a_full_disk_stops_writes_but_not_reads() {
     assert_eq!(client.line("GET a"), "1");
     // Health checks see the error; a replica can still sync.
     assert_eq!(client.line("PING"), MISCONF);
-    let primary = ["--replicaof", "127.0.0.1", &server.port.to_string()];
-    let replica = Server::with(&primary);
-    let mut copy = replica.client();
-    copy.repeat_until("GET a", "1");
+    let replica = replica_of(&server, &[]);
+    replica.client().repeat_until("GET a", "1");
     assert_eq!(client.line("SAVE"), "-ERR");
     assert_eq!(client.line("CONFIG SET stop-writes-on-bgsave-error no"), "+OK");
     assert_eq!(client.line("SET a 3"), "+OK");

@@ -5,6 +5,7 @@ mod risks;
 use crate::support::admin::Nodes;
 use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up};
 use crate::support::dashboard::{Page, column, local, node};
+use crate::support::replication::replica_of;
 use crate::support::sentinel::SentinelGroup;
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -75,7 +76,8 @@ fn up_serves_a_dashboard_that_outlasts_a_stalled_seed() {
     assert_eq!((&state["kind"], &state["actions"]), (&json!("cluster"), &json!(false)));
     assert_eq!(page.request("POST /api/plan", &json!({"action": "rebalance"})).0, 403);
     rustix::process::kill_process(up.pid(0), Signal::STOP).unwrap();
-    let state = page.wait("the seed is unreachable", |it| node(it, up.port)["error"].is_string());
+    let state =
+        page.wait("the seed is unreachable", |state| node(state, up.port)["error"].is_string());
     rustix::process::kill_process(up.pid(0), Signal::CONT).unwrap();
     assert_eq!(column(&state["nodes"], "error").len(), 1);
     assert_eq!(state["shards"][0]["nodes"][0], local(up.port));
@@ -109,14 +111,17 @@ fn a_sentinel_group_fails_over() {
     let (group, dir) = (SentinelGroup::start([Program::Holdfast; 3], 60_000), TestDir::new());
     let (_process, page) = Page::start(&dir, group.sentinels[0].port, &["--actions"]);
     let state =
-        page.wait("the replicas are in sync", |it| column(&it["nodes"], "link") == ["up"; 2]);
-    assert_eq!(column(&state["nodes"], "role").iter().filter(|it| **it == "sentinel").count(), 3);
+        page.wait("the replicas are in sync", |state| column(&state["nodes"], "link") == ["up"; 2]);
+    assert_eq!(
+        column(&state["nodes"], "role").iter().filter(|role| **role == "sentinel").count(),
+        3
+    );
     assert_eq!(state["shards"][0]["name"], "db");
     let (plan, _) = page.act(&json!({"action": "failover", "node": local(group.servers[1].port)}));
     assert!(plan.contains("SENTINEL FAILOVER db COORDINATED"), "{plan}");
     let old = local(group.servers[0].port);
-    let state = page.wait("the Sentinels switch", |it| {
-        it["shards"][0]["nodes"][0] != old && it["failovers"][0]["cause"] == "manual"
+    let state = page.wait("the Sentinels switch", |state| {
+        state["shards"][0]["nodes"][0] != old && state["failovers"][0]["cause"] == "manual"
     });
     assert_eq!(state["failovers"][0]["old_primary"], old);
     assert_eq!(page.request("POST /api/plan", &json!({"action": "rebalance"})).0, 409);
@@ -131,7 +136,9 @@ fn a_node_without_an_address_can_be_removed() {
     assert_eq!(nodes.query(3, "CLUSTER RESET HARD"), "+OK");
     nodes.nodes[3].restart();
     let label = format!("{}:0", &id[..8]);
-    page.wait("it has no address", |it| column(&it["nodes"], "address").contains(&label.as_str()));
+    page.wait("it has no address", |state| {
+        column(&state["nodes"], "address").contains(&label.as_str())
+    });
     page.act(&json!({"action": "remove-node", "node": label}));
     assert!(!nodes.query(0, "CLUSTER NODES").contains(&id));
 }
@@ -139,7 +146,7 @@ fn a_node_without_an_address_can_be_removed() {
 #[test]
 fn a_replica_leads_to_its_primary_whose_load_is_shown() {
     let primary = Server::with(&["--repl-diskless-sync-delay", "0"]);
-    let replica = Server::with(&["--replicaof", "127.0.0.1", &primary.port.to_string()]);
+    let replica = replica_of(&primary, &[]);
     let dir = TestDir::new();
     let (_process, page) = Page::start(&dir, replica.port, &["--actions"]);
     page.wait("it is in sync", |state| node(state, replica.port)["link"] == "up");
@@ -152,7 +159,9 @@ fn a_replica_leads_to_its_primary_whose_load_is_shown() {
     assert_eq!(keys["largest_keys"][0]["key"], "key", "{keys}");
     assert_eq!(keys["largest_slots"], json!([]));
     page.act(&json!({"action": "failover", "node": local(replica.port)}));
-    page.wait("the roles change", |it| node(it, primary.port)["primary"] == local(replica.port));
+    page.wait("the roles change", |state| {
+        node(state, primary.port)["primary"] == local(replica.port)
+    });
 }
 
 #[test]
@@ -161,17 +170,19 @@ fn a_cluster_that_loses_its_majority_is_not_shown_as_served_or_offered_an_electi
     let (_process, page) = Page::start(&dir, nodes.port, &["--actions"]);
     page.act(&json!({"action": "add-node", "node": nodes.at(3), "replica_of": nodes.at(1)}));
     let served = |state: &Value| {
-        state["shards"].as_array().unwrap().iter().filter(|it| it["served"] == true).count()
+        state["shards"].as_array().unwrap().iter().filter(|shard| shard["served"] == true).count()
     };
-    page.wait("it replicates", |it| node(it, nodes.port + 3)["link"] == "up" && served(it) == 3);
+    page.wait("it replicates", |state| {
+        node(state, nodes.port + 3)["link"] == "up" && served(state) == 3
+    });
     let plan = page.plan(&json!({"action": "remove-node", "node": nodes.at(3)})).to_string();
     assert!(plan.contains(&format!("this leaves {} without a replica", nodes.at(1))), "{plan}");
 
     assert_eq!(nodes.query(3, "CONFIG SET cluster-replica-no-failover yes"), "+OK");
     assert_eq!(nodes.query(0, "CONFIG SET cluster-node-timeout 500"), "+OK");
     nodes.nodes[1..3].iter_mut().for_each(|node| node.process.kill());
-    page.wait("no shard is served", |it| {
-        column(&it["nodes"], "error").len() == 2 && served(it) == 0
+    page.wait("no shard is served", |state| {
+        column(&state["nodes"], "error").len() == 2 && served(state) == 0
     });
     let failover = json!({"action": "failover", "node": nodes.at(3)});
     let (status, refusal) = page.request("POST /api/plan", &failover);

@@ -3,13 +3,12 @@
 use crate::support::admin::Nodes;
 use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up};
 use crate::support::dashboard::{column, doctor, local, node};
+use crate::support::sentinel::monitor;
 use anyhow::ensure;
 use rustix::process::Signal;
 use serde_json::json;
 use testkit::client::Client;
-use testkit::{
-    Outcome, Program, Relay, Server, ServerOptions, TIMEOUT, holdfast_command, ports, retry,
-};
+use testkit::{Outcome, Program, Relay, Server, TIMEOUT, holdfast_command, ports, retry};
 
 #[test]
 fn a_crash_is_explained_after_the_primary_has_returned() {
@@ -75,12 +74,8 @@ fn an_open_slot_and_missing_replicas_fail_the_check() {
 #[test]
 fn sentinels_may_have_a_password_of_their_own() {
     let server = Server::with(&["--requirepass", "servers"]);
-    let config = format!(
-        "requirepass sentinels\nsentinel monitor db 127.0.0.1 {} 1\n\
-         sentinel auth-pass db servers\n",
-        server.port
-    );
-    let sentinel = ServerOptions::new(Program::Holdfast).sentinel(&config).start();
+    let more = "requirepass sentinels\nsentinel auth-pass db servers";
+    let sentinel = monitor(&server, 1, more).start();
     let (_, report) = doctor(sentinel.port, &["-a", "servers", "--sentinel-pass", "sentinels"]);
     assert_eq!(
         (column(&report["nodes"], "server").len(), &report["kind"]),
@@ -112,7 +107,7 @@ fn a_node_that_cannot_be_read_is_an_error_with_a_next_step() {
 fn the_hottest_and_largest_keys_of_all_shards_are_ranked() {
     let up = Up::with(&["--replicas", "0", "--cluster-databases", "2"]);
     let mut client = Client::connect(up.port + 500);
-    client.lines(&(0..2000).map(|it| format!("SET key{it} x")).collect::<Vec<_>>());
+    client.lines(&(0..2000).map(|n| format!("SET key{n} x")).collect::<Vec<_>>());
     client.lines(&["SETRANGE {b}large 300000 x", "SELECT 1", "SETRANGE a 900000 x"]);
     let keys = std::thread::scope(|scope| {
         let report = scope.spawn(|| doctor(up.port, &["--keys=600"]).1);
@@ -122,7 +117,8 @@ fn the_hottest_and_largest_keys_of_all_shards_are_ranked() {
         }
         report.join().expect("a report")["keys"].take()
     });
-    let first = |ranking: &str, fields: [&str; 2]| json!(fields.map(|it| &keys[ranking][0][it]));
+    let first =
+        |ranking: &str, fields: [&str; 2]| json!(fields.map(|field| &keys[ranking][0][field]));
     assert_eq!(first("hottest_keys", ["key", "node"]), json!(["c", local(up.port + 1)]), "{keys}");
     assert_eq!(first("hottest_slots", ["slot", "node"]), json!([7365, local(up.port + 1)]));
     assert_eq!(first("largest_keys", ["key", "database"]), json!(["a", 1]));

@@ -1,7 +1,7 @@
 //! EVENTLOG GET after restarts and failovers, and the file of the event history.
 
 use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up};
-use crate::support::replication::{linked, replicate_from};
+use crate::support::replication::{linked, replica_of, replicate_from};
 use crate::support::sentinel::SentinelGroup;
 use rustix::process::{Signal, kill_process};
 use std::collections::BTreeMap;
@@ -107,7 +107,7 @@ fn a_cluster_records_a_crash_and_manual_failovers() {
     for (port, other, cause) in [(new, old, "force"), (old, new, "takeover")] {
         replicate_write(other);
         assert_eq!(Client::connect(port).line(&format!("CLUSTER FAILOVER {cause}")), "+OK");
-        until(cause, || find(port, "promoted").filter(|it| it.fields("cause") == cause));
+        until(cause, || find(port, "promoted").filter(|event| event.fields("cause") == cause));
         wait_until("the demotion", || names(other)[0] == "demoted");
     }
 }
@@ -138,8 +138,11 @@ fn the_leading_sentinel_records_its_failovers_and_keeps_them_across_a_kill() {
     let killed = now_ms();
     group.servers[second].process.kill();
     let third = until("a failover", || group.primary().filter(|new| *new != second));
-    let crash = |it: &Server| find(it.port, "failover").filter(|it| it.fields("cause") == "crash");
-    let mut leaders: Vec<_> = group.sentinels.iter_mut().filter(|it| crash(it).is_some()).collect();
+    let crash = |server: &Server| {
+        find(server.port, "failover").filter(|event| event.fields("cause") == "crash")
+    };
+    let mut leaders: Vec<_> =
+        group.sentinels.iter_mut().filter(|sentinel| crash(sentinel).is_some()).collect();
     let [leader] = &mut leaders[..] else { panic!("{} leaders", leaders.len()) };
     wait_until_written(file(leader), "cause=crash");
     leader.restart();
@@ -205,7 +208,7 @@ fn a_start_records_how_the_last_process_ended_once_the_server_has_replicated() {
     server.restart();
     assert_eq!(names(server.port), ["started"]);
 
-    let replica = Server::with(&["--replicaof", "127.0.0.1", &server.port.to_string()]);
+    let replica = replica_of(&server, &[]);
     linked(&replica);
     let (id, offset) = replicate_write(server.port);
     assert_eq!(names(replica.port), ["started"]);
@@ -214,7 +217,7 @@ fn a_start_records_how_the_last_process_ended_once_the_server_has_replicated() {
     wait_until_written(file(&server), "previous=shutdown");
     server.restart();
     let events = history(server.port);
-    let starts: Vec<_> = events.iter().map(|it| it.fields("event previous replid")).collect();
+    let starts: Vec<_> = events.iter().map(|event| event.fields("event previous replid")).collect();
     let after = |how| format!("started {how} {id}");
     assert_eq!(starts, [after("crash"), after("shutdown"), "started - -".into()]);
     assert!(events[1].integer("offset") >= offset);

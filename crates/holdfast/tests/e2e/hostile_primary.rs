@@ -142,9 +142,7 @@ fn an_empty_replica_reports_an_invalid_value_that_it_finds_while_loading() {
     let port = mock::primary(BAD_VALUE, b"").to_string();
     let replica = Server::with(&["--replicaof", "127.0.0.1", &port]);
     let mut client = replica.client();
-    wait_until("INFO has the cause", || {
-        client.line("INFO replication").contains("master_sync_error")
-    });
+    client.wait_for_text("INFO replication", "master_sync_error");
     assert!(replica.dir.log().contains("Failed trying to load the MASTER synchronization DB"));
     assert_eq!(client.info("master_link_status"), "down");
 }

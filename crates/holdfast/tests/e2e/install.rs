@@ -34,7 +34,8 @@ fn install_creates_the_links_and_files() {
         assert_eq!(code, Some(0), "{said}");
     }
     for tool in ["server", "sentinel", "cli", "benchmark", "check-aof", "check-rdb"] {
-        let [valkey, redis] = ["valkey", "redis"].map(|it| call(&format!("{it}-{tool}"), "-v"));
+        let [valkey, redis] =
+            ["valkey", "redis"].map(|vendor| call(&format!("{vendor}-{tool}"), "-v"));
         assert_eq!(valkey, redis);
     }
     // What is a part of ours is a name like any other there.

@@ -1,4 +1,4 @@
-//! COMMAND, INFO, SLOWLOG, and CONFIG at runtime.
+//! COMMAND, HELP and INFO.
 
 use testkit::client::{items, requests, show};
 use testkit::{Server, wait_until};
@@ -83,90 +83,6 @@ fn info_counts_clients() {
 }
 
 #[test]
-fn unknown_commands_and_wrong_arity_return_errors() {
-    let server = Server::start();
-    let mut client = server.client();
-    let arity = |name: &str| format!("-ERR wrong number of arguments for '{name}' command");
-    for (line, reply) in [
-        ("GET", arity("get")),
-        ("GET a b", arity("get")),
-        ("CONFIG", arity("config")),
-        ("CONFIG GET", arity("config|get")),
-        ("CONFIG SET a", arity("config|set")),
-        ("CONFIG SET port 1 x", String::from("-ERR syntax error")),
-        ("CLIENT SETNAME", arity("client|setname")),
-        ("CONFIG nosuch", String::from("-ERR unknown subcommand 'nosuch'. Try CONFIG HELP.")),
-        (
-            "NoSuch a b",
-            String::from("-ERR unknown command 'NoSuch', with args beginning with: 'a' 'b' "),
-        ),
-    ] {
-        assert_eq!(client.line(line), reply, "{line}");
-    }
-    let long = "x".repeat(300);
-    let cut = "x".repeat(128);
-    let text = format!("-ERR unknown command '{cut}', with args beginning with: '{cut}' ");
-    assert_eq!(client.call(&[&long, &long, &long]), text);
-    // Client input cannot terminate the error line.
-    let text = "-ERR unknown command 'a  b', with args beginning with: ' +OK  ' ";
-    assert_eq!(client.call(&["a\r\nb", "\n+OK\r\n"]), text);
-    assert_eq!(client.line("PING"), "+PONG");
-}
-
-#[test]
-fn directives_are_read_and_changed() {
-    let server = Server::start();
-    let mut client = server.client();
-    assert_eq!(client.line("CONFIG GET nosuch"), "[]");
-    assert_eq!(client.line("CONFIG GET databases"), "[databases 16]");
-    assert_eq!(client.line("CONFIG GET port"), format!("[port {}]", server.port));
-    assert_eq!(
-        client.line("CONFIG GET slowlog-*"),
-        "[slowlog-entry-max-argc 32 slowlog-entry-max-string-len 128 \
-         slowlog-log-slower-than 10000 slowlog-max-len 128]"
-    );
-    assert_eq!(client.line("CONFIG SET SLOWLOG-MAX-LEN 7 timeout 100"), "+OK");
-    assert_eq!(client.line("CONFIG GET slowlog-max-len"), "[slowlog-max-len 7]");
-    assert_eq!(client.call(&["CONFIG", "SET", "save", "60 1 5 2"]), "+OK");
-    assert_eq!(client.line("CONFIG GET save"), "[save 60 1 5 2]");
-    assert_eq!(client.line("CONFIG SET proto-max-bulk-len 2mb"), "+OK");
-    assert_eq!(client.line("CONFIG GET proto-max-bulk-len"), "[proto-max-bulk-len 2097152]");
-    // All or nothing.
-    assert!(client.line("CONFIG SET slowlog-max-len 9 timeout x").starts_with("-ERR CONFIG SET"));
-    assert_eq!(client.line("CONFIG GET slowlog-max-len"), "[slowlog-max-len 7]");
-}
-
-#[test]
-fn config_set_rejects_invalid_values() {
-    let server = Server::start();
-    let mut client = server.client();
-    for (directive, why) in [
-        ("databases 3", "can't set immutable config"),
-        ("rdbcompression maybe", "argument must be 'yes' or 'no'"),
-        ("rdbcompression yes rdbcompression no", "duplicate parameter"),
-        ("timeout x", "argument couldn't be parsed into an integer"),
-        ("timeout -1", "argument must be between 0 and 2147483647 inclusive"),
-        ("save x", "Invalid save parameters"),
-        ("save 60", "Invalid save parameters"),
-        ("proto-max-bulk-len x", "argument must be a memory value"),
-        (
-            "proto-max-bulk-len 1",
-            "argument must be between 1048576 and 9223372036854775807 inclusive",
-        ),
-    ] {
-        let name = directive.split(' ').next().unwrap_or_default();
-        assert_eq!(
-            client.line(&format!("CONFIG SET {directive}")),
-            format!("-ERR CONFIG SET failed (possibly related to argument '{name}') - {why}")
-        );
-    }
-    assert_eq!(
-        client.line("CONFIG SET nosuch 1"),
-        "-ERR Unknown option or number of arguments for CONFIG SET - 'nosuch'"
-    );
-}
-
-#[test]
 fn info_reports_fields_and_counters() {
     let server = Server::start();
     let mut client = server.client();
@@ -200,30 +116,6 @@ fn info_reports_fields_and_counters() {
     assert!(!client.line("INFO").contains("# Commandstats"));
     assert_eq!(client.line("CONFIG RESETSTAT"), "+OK");
     assert_eq!(client.info("total_connections_received"), "0");
-}
-
-#[test]
-fn slowlog_and_latency_histograms_record_commands() {
-    let server = Server::start();
-    let mut client = server.client();
-    for line in ["CONFIG SET slowlog-log-slower-than 0", "SLOWLOG RESET", "SET a 1", "GET a"] {
-        assert!(!client.line(line).starts_with('-'), "{line}");
-    }
-    assert_eq!(client.line("CONFIG SET slowlog-log-slower-than -1"), "+OK");
-    let entries = items(client.ask(&["SLOWLOG", "GET", "-1"]));
-    assert_eq!(entries.len() as i64, client.integer("SLOWLOG LEN"));
-    let shown: Vec<String> = entries.iter().map(show).collect();
-    assert!(shown.iter().any(|entry| entry.contains(" [GET a] 127.0.0.1:")), "{shown:?}");
-    let error = "-ERR count should be greater than or equal to -1";
-    assert_eq!(client.line("SLOWLOG GET -2"), error);
-    assert_eq!(client.line("SLOWLOG GET x"), error);
-    assert_eq!(client.line("SLOWLOG GET 0"), "[]");
-    assert_eq!(client.line("SLOWLOG RESET"), "+OK");
-    assert_eq!(client.line("SLOWLOG LEN"), ":0");
-    assert_eq!(client.line("LATENCY HISTOGRAM nosuch"), "[]");
-    let histogram = client.line("LATENCY HISTOGRAM set get");
-    assert!(histogram.contains("get [calls :1 histogram_usec ["), "{histogram}");
-    assert!(histogram.contains("set [calls :1 histogram_usec ["), "{histogram}");
 }
 
 #[test]

@@ -88,7 +88,9 @@ fn clients_are_spread_over_the_threads_but_replicas_are_not() {
             let used = spread.iter().filter(|count| **count > 0).count();
             used == expected && spread.iter().sum::<u64>() == 8 * u64::from(count > 1)
         });
-        clients.iter_mut().for_each(|client| assert_eq!(client.line("GET k"), "v"));
+        for client in &mut clients {
+            assert_eq!(client.line("GET k"), "v");
+        }
     }
     assert_ne!(clients[0].info("io_threaded_reads_processed"), "0");
 }
@@ -174,7 +176,9 @@ fn threads_do_not_take_the_file_descriptors_of_clients() {
     let options = ServerOptions::new(Program::Holdfast).wrapper(&["unshare", "--map-root-user"]);
     let server = options.ulimit("-n 256").args(&["--io-threads", "32"]).start();
     let mut clients: Vec<Client> = (0..160).map(|_| server.client()).collect();
-    clients.iter_mut().for_each(|client| assert_eq!(client.line("PING"), "+PONG"));
+    for client in &mut clients {
+        assert_eq!(client.line("PING"), "+PONG");
+    }
     assert!(server.client().rest().contains("max number of clients reached"));
     let admin = &mut clients[0];
     assert!(admin.line("CONFIG SET io-threads 40").contains("only 144 clients with 40 I/O"));
@@ -190,10 +194,13 @@ fn resetstat_resets_the_network_counters() {
     let echo = format!("ECHO {}", "x".repeat(2000));
     (0..5000).for_each(|_| assert_eq!(client.line(&echo).len(), 2000));
     let fields = ["total_net_input_bytes", "total_net_output_bytes", "io_threaded_reads_processed"];
-    let read = |client: &mut Client| client.infos(fields).map(|it| it.parse::<u64>().unwrap());
-    let before = until("all are counted", || Some(read(&mut client)).filter(|it| it[2] >= 5000));
+    let read =
+        |client: &mut Client| client.infos(fields).map(|value| value.parse::<u64>().unwrap());
+    let before =
+        until("all are counted", || Some(read(&mut client)).filter(|counts| counts[2] >= 5000));
     assert_eq!(client.line("CONFIG RESETSTAT"), "+OK");
-    let after = until("they are measured", || Some(read(&mut client)).filter(|it| it[2] > 0));
+    let after =
+        until("they are measured", || Some(read(&mut client)).filter(|counts| counts[2] > 0));
     assert!(after.iter().zip(before).all(|(after, before)| *after < before), "{after:?}");
 }
 

@@ -135,7 +135,7 @@ fn a_huge_string_is_saved_in_parts_and_is_not_counted_as_retained() {
         client.call(&["SET", "whole", &"0123456789".repeat(1_000_000)]);
         (1..=64).for_each(|n| drop(client.line(&format!("SETBIT paged {} 1", n * 8_000_001))));
         let digests =
-            |client: &mut Client| ["DIGEST whole", "DIGEST paged"].map(|it| client.line(it));
+            |client: &mut Client| ["DIGEST whole", "DIGEST paged"].map(|line| client.line(line));
         let before = digests(&mut client);
         assert_eq!(client.line("SAVE"), "+OK");
         let retained = client.number("rdb_last_cow_size");

@@ -4,30 +4,27 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Command, Stdio};
-use tempfile::TempDir;
+use std::process::Stdio;
 use testkit::client::Client;
-use testkit::{Outcome, holdfast, ports, wait_until};
+use testkit::{Outcome, TestDir, holdfast_command, ports, wait_until};
 
 /// The servers of a directory, which stop when the test ends.
 struct Directory {
-    dir: TempDir,
+    dir: TestDir,
     port: u16,
 }
 
 impl Directory {
     fn new(nodes: u16) -> Self {
-        let dir = tempfile::tempdir().expect("a directory");
-        let port = ports::reserve_range(10);
+        let (dir, port) = (TestDir::new(), ports::reserve_range(10));
         let text = format!("PORT={}\nNODES={nodes}\nREPLICAS=0\n", port - 1);
-        fs::write(dir.path().join("config.sh"), text).expect("a file");
+        fs::write(dir.file("config.sh"), text).expect("a file");
         Directory { dir, port }
     }
 
     fn run(&self, line: &str) -> (i32, String) {
-        let mut command = Command::new(holdfast());
-        command.args(line.split(' ')).current_dir(self.dir.path()).stdin(Stdio::null());
-        let outcome = Outcome::of(&mut command);
+        let mut command = holdfast_command(&Vec::from_iter(line.split(' ')));
+        let outcome = Outcome::of(command.current_dir(self.dir.data()));
         (outcome.code.unwrap_or(-1), outcome.text())
     }
 
@@ -37,13 +34,10 @@ impl Directory {
         said
     }
 
+    /// Includes the hidden lock files.
     fn file_names(&self) -> Vec<String> {
-        let entries = fs::read_dir(self.dir.path()).expect("a directory");
-        let mut names: Vec<String> = entries
-            .map(|entry| entry.expect("a file").file_name().into_string().expect("a name"))
-            .collect();
-        names.sort();
-        names
+        let entries = fs::read_dir(self.dir.data()).expect("a directory").flatten();
+        entries.map(|entry| entry.file_name().into_string().expect("a name")).collect()
     }
 
     /// Ids and slots, in the order of the ports.
@@ -126,9 +120,9 @@ fn example_and_others(dir: &Directory) {
     assert_eq!(dir.good(&example), numbers(1));
     assert_eq!(dir.good(&example), numbers(6));
     // Sent there by the last reader of its output.
-    let mut command = Command::new(holdfast());
-    command.args(["example", &seed, "--no-sleep"]).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().expect("it starts");
+    let mut command = holdfast_command(&["example", &seed, "--no-sleep"]);
+    let mut child =
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
     let mut lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
     assert_eq!(lines.next().and_then(Result::ok).as_deref(), Some("11"));
     drop(lines);

@@ -6,11 +6,12 @@ use crate::support::admin::Nodes;
 use crate::support::cluster::{NODES, Up, cli};
 use crate::support::dashboard::{column, doctor, local};
 use crate::support::lossless_tools::{lossless, lossless_at, primary, replica};
+use crate::support::sentinel::monitor;
 use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
 use std::fs;
 use testkit::client::{Client, show};
-use testkit::{Fault, Faults, Outcome, Program, Server, ServerOptions, TestDir};
+use testkit::{Fault, Faults, Outcome, Program, Server, ServerOptions, TestDir, cluster};
 use testkit::{holdfast_command, ports, until, wait_until};
 
 const ON: (i32, &str) = (0, "Lossless mode is on.");
@@ -54,7 +55,7 @@ fn a_primary_and_its_replica_are_enabled_changed_and_disabled() {
         (messages.contains("is degraded") && messages.contains(&witness)).then_some(())
     });
     replica.restart();
-    until("it connects", || (replica.client().info("master_link_status") == "up").then_some(()));
+    wait_until("it connects", || replica.client().info("master_link_status") == "up");
     for _ in 0..2 {
         lossless("disable", port, (0, "Lossless mode is off."));
     }
@@ -66,10 +67,8 @@ fn a_primary_and_its_replica_are_enabled_changed_and_disabled() {
 fn sentinels_with_a_password_of_their_own_become_the_witnesses() {
     let (server, other) = (primary(), Server::start());
     let _replica = replica(Program::Holdfast, &server);
-    let monitor = |name, port| format!("sentinel monitor {name} 127.0.0.1 {port} 2\n");
-    let config = monitor("db", server.port) + &monitor("other", other.port) + "requirepass own";
-    let sentinels =
-        [(); 3].map(|()| ServerOptions::new(Program::Holdfast).sentinel(&config).start());
+    let more = format!("sentinel monitor other 127.0.0.1 {} 2\nrequirepass own", other.port);
+    let sentinels = [(); 3].map(|()| monitor(&server, 2, &more).start());
     let port = sentinels[0].port;
     until("they know each other", || {
         let (_, report) = doctor(port, &["--sentinel-pass", "own"]);
@@ -80,20 +79,15 @@ fn sentinels_with_a_password_of_their_own_become_the_witnesses() {
     let enable = "enable --sentinel-pass own --master db";
     lossless(enable, port, (1, "--witness-pass"));
     let printed = lossless(&format!("{enable} --witness-pass own"), port, ON);
-    assert!(sentinels.iter().all(|it| printed.contains(&local(it.port))), "{printed}");
-    assert_eq!([&server, &other].map(|it| it.client().info("lossless")), ["ok", "off"]);
+    assert!(sentinels.iter().all(|sentinel| printed.contains(&local(sentinel.port))), "{printed}");
+    assert_eq!([&server, &other].map(|server| server.client().info("lossless")), ["ok", "off"]);
 }
 
 #[test]
 fn the_password_of_the_servers_can_change_without_that_of_the_sentinels() {
-    let start = |config: &str| ServerOptions::new(Program::Holdfast).config(config).start();
-    let server = start("requirepass old");
-    let config = format!(
-        "requirepass old\nsentinel monitor db 127.0.0.1 {} 2\nsentinel auth-pass db old",
-        server.port
-    );
-    let sentinels =
-        [(); 3].map(|()| ServerOptions::new(Program::Holdfast).sentinel(&config).start());
+    let server = ServerOptions::new(Program::Holdfast).config("requirepass old").start();
+    let more = "requirepass old\nsentinel auth-pass db old";
+    let sentinels = [(); 3].map(|()| monitor(&server, 2, more).start());
     until("they know each other", || {
         let (_, report) = doctor(sentinels[0].port, &["-a", "old"]);
         (column(&report["nodes"], "server").len() == 4).then_some(())
@@ -107,35 +101,35 @@ fn the_password_of_the_servers_can_change_without_that_of_the_sentinels() {
         assert_eq!(sentinel.line("AUTH old"), "+OK");
         assert_ne!(sentinel.line("CLIENT KILL TYPE normal"), ":0");
     }
-    until("it writes", || (client.line("SET a 1") == "+OK").then_some(()));
-    until("it reconnects", || (client.info("lossless_witnesses_reachable") == "3").then_some(()));
+    wait_until("it writes", || client.line("SET a 1") == "+OK");
+    wait_until("it reconnects", || client.info("lossless_witnesses_reachable") == "3");
 }
 
 #[test]
 fn enabling_is_incomplete_until_the_primary_starts_with_the_directives() {
     let (server, witnesses) = (Server::start(), [(); 3].map(|()| Server::start()));
-    let list = witnesses.each_ref().map(|it| local(it.port));
+    let list = witnesses.each_ref().map(|witness| local(witness.port));
     let (enable, list) = (format!("enable --witnesses {}", list.join(",")), list.join(" "));
     lossless(&enable, server.port, (1, &format!("--lossless yes --lossless-witnesses '{list}'")));
     assert_eq!(server.client().call(&["CONFIG", "SET", "save", "60 1"]), "+OK");
     let options = ServerOptions::new(Program::Holdfast).port(server.port);
     let options = options.args(&["--lossless", "yes", "--lossless-witnesses", &list]);
     let server = options.try_start_in(server.stop(Signal::TERM).1).unwrap();
-    until("it is elected", || (server.client().line("SET a 1") == "+OK").then_some(()));
+    wait_until("it is elected", || server.client().line("SET a 1") == "+OK");
     lossless(&enable, server.port, ON);
 }
 
 #[test]
 fn a_primary_keeps_its_shard_on_another_port() {
     let (server, witnesses) = (primary(), [(); 3].map(|()| Server::start()));
-    let list = witnesses.each_ref().map(|it| local(it.port)).join(",");
+    let list = witnesses.each_ref().map(|witness| local(witness.port)).join(",");
     lossless(&format!("enable --witnesses {list}"), server.port, ON);
     assert_eq!(server.client().line("SET a 1"), "+OK");
     let shard = server.client().info("lossless_shard");
     assert_eq!(server.client().call(&["CONFIG", "SET", "save", "60 1"]), "+OK");
     let (_, dir) = server.stop(Signal::TERM);
     let moved = ServerOptions::new(Program::Holdfast).try_start_in(dir).unwrap();
-    until("it is elected", || (moved.client().line("GET a") == "1").then_some(()));
+    wait_until("it is elected", || moved.client().line("GET a") == "1");
     assert_eq!(moved.client().info("lossless_shard"), shard);
 }
 
@@ -151,14 +145,15 @@ fn witnesses_get_the_addresses_that_their_peers_use() {
 #[test]
 fn other_cluster_nodes_get_a_message_only_after_the_write_before_it_is_committed() {
     let up = Up::with(&["--lossless"]);
-    let [mut writer, mut other, mut subscriber] = [0, 0, 1].map(|it| Client::connect(up.port + it));
+    let [mut writer, mut other, mut subscriber] =
+        [0, 0, 1].map(|node| Client::connect(up.port + node));
     assert_eq!(subscriber.line("SUBSCRIBE news"), "[subscribe news :1]");
     assert_eq!(other.line("CONFIG SET min-replicas-to-write 1"), "+OK");
     let replica: u16 = other.info("lossless_copy1").rsplit('=').next().unwrap().parse().unwrap();
     let replica = up.pid(replica - up.port);
     kill_process(replica, Signal::STOP).unwrap();
     writer.send(b"SET b 1\r\nPUBLISH news first\r\n");
-    until("it waits", || (other.info("lossless_uncommitted_bytes") != "0").then_some(()));
+    wait_until("it waits", || other.info("lossless_uncommitted_bytes") != "0");
     other.line("PUBLISH news second");
     let early = show(&subscriber.read());
     kill_process(replica, Signal::CONT).unwrap();
@@ -170,11 +165,7 @@ fn other_cluster_nodes_get_a_message_only_after_the_write_before_it_is_committed
 fn the_mode_of_an_unreachable_shard_is_reported_as_unknown() {
     let [first, mut second] =
         [(); 2].map(|()| ServerOptions::new(Program::Holdfast).cluster_node(60_000).start());
-    first.client().line("CLUSTER ADDSLOTSRANGE 0 8191");
-    second.client().line("CLUSTER ADDSLOTSRANGE 8192 16383");
-    first.client().line(&format!("CLUSTER MEET 127.0.0.1 {}", second.port));
-    let is_up = || first.client().line("CLUSTER INFO").contains("cluster_state:ok");
-    until("the cluster is up", || is_up().then_some(()));
+    cluster::form(&[&first, &second], 2).expect("a cluster");
     lossless("status", first.port, (0, "Lossless mode is off."));
     second.process.kill();
     let summary = "is on in 0 of 2 shards, and unknown in 1 that cannot be reached.";
@@ -185,7 +176,7 @@ fn the_mode_of_an_unreachable_shard_is_reported_as_unknown() {
 #[test]
 fn a_cluster_stays_lossless_while_nodes_come_and_go() {
     let nodes = Nodes::start(Program::Holdfast, 5);
-    let (seed, first) = (nodes.at(0), [0, 1, 2].map(|it| nodes.at(it)).join(" "));
+    let (seed, first) = (nodes.at(0), [0, 1, 2].map(|node| nodes.at(node)).join(" "));
     nodes.expect(0, &format!("create --yes --lossless {first}"), "All 16384 slots covered");
     nodes.fill(200);
     nodes.expect(0, &format!("add-node {} {seed}", nodes.at(3)), "Enabling lossless mode");
@@ -199,15 +190,17 @@ fn a_cluster_stays_lossless_while_nodes_come_and_go() {
 
     let add = format!("add-node {} {seed} --master-id {}", nodes.at(4), nodes.id(3));
     nodes.expect(0, &add, "New node added correctly");
-    let witnesses = [0, 1, 4].map(|it| nodes.at(it)).join(",");
+    let witnesses = [0, 1, 4].map(|node| nodes.at(node)).join(",");
     lossless(&format!("enable --witnesses {witnesses}"), nodes.port, ON);
     let remove = format!("del-node {seed} {}", nodes.id(4));
     let replacing = format!("Replacing the witness {} with {}", nodes.at(4), nodes.at(2));
     nodes.expect(0, &format!("{remove} --dry-run"), &replacing);
     assert_eq!(column(&shards(nodes.port)[0]["witnesses"], "address")[2], nodes.at(4));
     nodes.expect(0, &remove, &replacing);
-    let found: Vec<String> =
-        shards(nodes.port).iter().map(|it| column(&it["witnesses"], "address").join(" ")).collect();
+    let found: Vec<String> = shards(nodes.port)
+        .iter()
+        .map(|shard| column(&shard["witnesses"], "address").join(" "))
+        .collect();
     assert_eq!(found, [(); 4].map(|()| first.clone()));
     assert_eq!(Client::connect(nodes.port + 4).info("lossless"), "off");
     assert_eq!(nodes.keys(&[0, 1, 2, 3]), 200);
@@ -216,7 +209,7 @@ fn a_cluster_stays_lossless_while_nodes_come_and_go() {
 #[test]
 fn a_replica_that_the_cluster_has_forgotten_is_not_elected() {
     let mut nodes = Nodes::start(Program::Holdfast, 5);
-    let (forgotten, other, primaries) = (3, 4, [0, 1, 2].map(|it| nodes.at(it)).join(" "));
+    let (forgotten, other, primaries) = (3, 4, [0, 1, 2].map(|node| nodes.at(node)).join(" "));
     nodes.expect(0, &format!("create --yes --lossless {primaries}"), "All 16384 slots covered");
     assert_eq!(nodes.query(0, "CONFIG SET lossless-lease 3000"), "+OK");
     let info = |node: u16, name| Client::connect(nodes.port + node).info(name);
@@ -247,7 +240,7 @@ fn a_busy_primary_is_kept_and_a_suspended_one_is_replaced_until_a_rebalance() {
         options.args(&["--enable-debug-command", "yes", "--availability-zone", zone]).start()
     };
     let nodes = Nodes { port, nodes: (port..).zip(["a", "b", "c", "b"]).map(start).collect() };
-    let primaries = [0, 1, 2].map(|it| nodes.at(it)).join(" ");
+    let primaries = [0, 1, 2].map(|node| nodes.at(node)).join(" ");
     nodes.expect(0, &format!("create --yes {primaries}"), "All 16384 slots covered");
     lossless("enable", nodes.port, ON);
     assert_eq!(nodes.query(0, "CONFIG SET lossless-lease 3000"), "+OK");
@@ -303,7 +296,7 @@ fn a_watch_fails_once_its_slot_may_have_been_written_elsewhere() {
     let (target, source) = (nodes.id(0), nodes.id(2));
     let mut watchers = [(); 2].map(|()| Client::connect(nodes.port + 2));
     for watcher in &mut watchers {
-        until("it serves", || (watcher.line("WATCH foo") == "+OK").then_some(()));
+        wait_until("it serves", || watcher.line("WATCH foo") == "+OK");
         assert_eq!(watcher.line("MULTI"), "+OK");
     }
     assert_eq!(nodes.query(0, &format!("CLUSTER SETSLOT 12182 IMPORTING {source}")), "+OK");
@@ -323,7 +316,9 @@ fn a_cluster_of_up_survives_the_death_of_all_nodes() {
     assert!(shards(up.port).iter().all(|shard| shard["state"] == "ok"));
     assert_eq!(up.query(0, &["-c", "set", "key", "kept"]), "OK\n");
     let pids: Vec<_> = (0..NODES).map(|node| up.pid(node)).collect();
-    pids.iter().for_each(|pid| kill_process(*pid, Signal::KILL).unwrap());
+    for pid in &pids {
+        kill_process(*pid, Signal::KILL).unwrap();
+    }
     up.wait("new processes serve the key", |up| {
         (0..NODES).all(|node| !pids.contains(&up.pid(node)))
             && up.query(0, &["-c", "get", "key"]) == "kept\n"

@@ -60,7 +60,6 @@ mod replication;
 mod replies;
 mod restart;
 mod saving;
-mod scripts;
 mod sentinel_process;
 mod session;
 mod shared_directory;

@@ -63,7 +63,8 @@ fn a_running_cluster_is_secured_and_restarts() {
     for host in HOSTS {
         hosts.run(host, "holdfast server node1.conf\nholdfast server node2.conf");
     }
-    let check = blocks("docs/operate/security.md").into_iter().rfind(|it| it.marker == ["run"]);
+    let check =
+        blocks("docs/operate/security.md").into_iter().rfind(|block| block.marker == ["run"]);
     hosts.run(DEFAULT_HOST, &check.expect("the last step").text);
 }
 
@@ -142,7 +143,9 @@ impl Hosts {
             match marker[..] {
                 [] => {}
                 ["file", name, "on", ref on @ ..] => {
-                    on.iter().for_each(|host| self.append(host, name, &text));
+                    for host in on {
+                        self.append(host, name, &text);
+                    }
                 }
                 ["run"] => self.run(DEFAULT_HOST, &text),
                 ["run", "on", ref on @ ..] => on.iter().for_each(|host| self.run(host, &text)),

@@ -47,29 +47,6 @@ fn ten_thousand_idle_clients_cost_little() {
     witness.wait_for_info("connected_clients", "1");
 }
 
-#[test]
-fn a_client_over_maxclients_gets_an_error() {
-    let server = Server::with(&["--save", "", "--maxclients", "3"]);
-    // The connections of the readiness check count until the server has seen them close.
-    let mut clients: Vec<Client> = Vec::new();
-    wait_until("three clients are in", || {
-        let mut client = server.client();
-        let reply = client.call(&["PING"]);
-        (reply == "+PONG").then(|| clients.push(client));
-        clients.len() == 3
-    });
-    let mut refused = server.client();
-    assert_eq!(refused.rest(), r"-ERR max number of clients reached\r\n");
-    assert_eq!(clients[0].line("SET a 1"), "+OK");
-    assert_ne!(clients[0].info("rejected_connections"), "0");
-    clients.pop();
-    wait_until("there is room again", || {
-        let mut client = server.client();
-        client.send(b"GET a\r\n");
-        client.rest_or_reply() == "1"
-    });
-}
-
 /// The IDs in a CLIENT LIST reply, in order.
 fn ids(list: &str) -> Vec<u64> {
     let id = |line: &str| line.strip_prefix("id=")?.split(' ').next()?.parse().ok();

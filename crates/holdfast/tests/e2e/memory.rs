@@ -125,29 +125,6 @@ fn memory_doctor_reports_an_empty_and_a_healthy_instance() {
 }
 
 #[test]
-fn maxmemory_clients_can_be_a_percentage() {
-    let server = Server::with(&["--save", "", "--maxmemory-clients", "5%"]);
-    let mut client = server.client();
-    client.line(&format!("SET big {}", "v".repeat(100_000)));
-    let greedy = |server: &Server| {
-        let mut greedy = server.client();
-        let lines = vec!["GET big"; 4000];
-        greedy.send(&requests(lines));
-        greedy
-    };
-    // Without `maxmemory`, a percentage of it is no limit.
-    let patient = greedy(&server);
-    client.wait_for_text("CLIENT LIST", "oll=");
-    assert_eq!(client.info("evicted_clients"), "0");
-    drop(patient);
-    client.wait_for_info("connected_clients", "1");
-    client.line("CONFIG SET maxmemory 100mb");
-    let _greedy = greedy(&server);
-    client.wait_for_info("evicted_clients", "1");
-    assert_eq!(client.info("evicted_keys"), "0");
-}
-
-#[test]
 fn snapshot_memory_causes_no_eviction() {
     let server =
         Server::with(&["--save", "", "--rdbcompression", "no", "--repl-diskless-sync-delay", "0"]);

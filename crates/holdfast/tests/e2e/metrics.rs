@@ -2,6 +2,7 @@
 
 use crate::support::metrics::{Monitored, get};
 use crate::support::proxy::proxy;
+use crate::support::sentinel::monitor;
 use crate::support::slow_scripts;
 use anyhow::ensure;
 use rustix::process::{Pid, Signal};
@@ -19,7 +20,7 @@ fn expect_samples(process: &Monitored, samples: &[&str]) {
     retry("the metrics", TIMEOUT, || {
         let text = process.metrics();
         let missing: Vec<_> =
-            samples.iter().filter(|it| !text.lines().any(|l| l == **it)).collect();
+            samples.iter().filter(|sample| !text.lines().any(|l| l == **sample)).collect();
         ensure!(missing.is_empty(), "no {missing:?} in\n{text}");
         Ok(())
     });
@@ -123,12 +124,9 @@ fn a_port_in_use_is_a_startup_error() {
 #[test]
 fn a_daemonized_sentinel_serves_metrics_and_logs_json() {
     let (primary, port) = (Server::start(), ports::reserve());
-    let options = ServerOptions::new(Program::Holdfast).sentinel(&format!(
-        "daemonize yes\npidfile pid\nlogfile log\nlog-format json\nmetrics-port {port}\n\
-         sentinel monitor db 127.0.0.1 {} 2",
-        primary.port
-    ));
-    let server = options.spawn_in(TestDir::new()).expect("it starts");
+    let more =
+        format!("daemonize yes\npidfile pid\nlogfile log\nlog-format json\nmetrics-port {port}");
+    let server = monitor(&primary, 2, &more).spawn_in(TestDir::new()).expect("it starts");
     let read = |name| fs::read_to_string(server.dir.file(name)).ok();
     let pid = until("the pid file", || read("pid")?.trim().parse().ok().and_then(Pid::from_raw));
     let _daemon = Daemon(pid, Signal::KILL);
@@ -239,7 +237,7 @@ fn a_cluster_node_that_cannot_save_its_configuration_reports_that() {
 #[test]
 fn a_sentinel_proxy_reports_its_primary() {
     let primary = Server::start();
-    let sentinel = Monitored::sentinel(&primary, 1);
+    let sentinel = Monitored::start(monitor(&primary, 1, ""));
     let address = format!("127.0.0.1:{}", sentinel.server.port);
     let own = ["--sentinel", &address, "--master", "db"];
     let proxy = Monitored::run(|arguments| proxy(&[arguments, &own].concat()));

@@ -15,13 +15,16 @@ fn start(dir: &TestDir, [source, target]: [u16; 2], more: &[&str]) -> Process {
     dir.spawn(command)
 }
 
+/// Starts a mirror, and waits for its first copy.
+fn copy(dir: &TestDir, ports: [u16; 2], more: &[&str]) -> Process {
+    let mut process = start(dir, ports, more);
+    process.wait_for_log("The target has").expect("a copy");
+    process
+}
+
 #[track_caller]
 fn mirror(words: &[&str], code: i32) -> String {
     Outcome::of(holdfast_command(&["mirror"]).args(words)).assert_code(code).text()
-}
-
-fn source() -> Server {
-    Server::with(&["--repl-diskless-sync-delay", "0"])
 }
 
 fn standby() -> Server {
@@ -52,10 +55,9 @@ fn a_standby_takes_writes_only_from_one_mirror_and_keeps_expired_keys() {
 
 #[test]
 fn no_write_is_applied_twice_when_links_break_and_the_mirror_restarts() {
-    let (source, target, dir) = (source(), standby(), TestDir::new());
+    let (source, target, dir) = (Server::with(&[]), standby(), TestDir::new());
     let relay = Relay::to(target.port).expect("a relay");
-    let mut process = start(&dir, [source.port, relay.port], &[]);
-    process.wait_for_log("The target has").expect("a copy");
+    let mut process = copy(&dir, [source.port, relay.port], &[]);
     let (mut client, mut reader) = (source.client(), target.client());
     client.lines(&["SET old 1", "FLUSHDB", "SET swapped 1", "SWAPDB 0 3"]);
     for round in 1..=12 {
@@ -82,22 +84,19 @@ fn no_write_is_applied_twice_when_links_break_and_the_mirror_restarts() {
 
 #[test]
 fn a_switch_to_a_resharded_cluster_loses_nothing_and_is_reversed() {
-    let (source, cluster, dir) = (source(), Up::with_node_timeout(30_000), TestDir::new());
+    let (source, cluster, dir) = (Server::with(&[]), Up::with_node_timeout(30_000), TestDir::new());
     let page = fs::read_to_string(tree::root().join("docs/operate/mirror.md")).expect("the page");
     for mut node in (cluster.port..cluster.port + 6).chain([source.port]).map(Client::connect) {
         page.lines().filter(|line| line.starts_with("ACL SETUSER")).for_each(|line| node.ok(line));
     }
-    (0..6).for_each(|it| Client::connect(cluster.port + it).ok("CONFIG SET standby yes"));
+    (0..6).for_each(|node| Client::connect(cluster.port + node).ok("CONFIG SET standby yes"));
     let user = ["--user", "mirror", "--pass", "PASSWORD"];
     source.client().ok("SET old 1");
-    let mut process = start(&dir, [source.port, cluster.port], &user);
-    process.wait_for_log("The target has").expect("a copy");
+    let _process = copy(&dir, [source.port, cluster.port], &user);
     source.client().ok("FLUSHALL");
     populate(source.port);
-    let [from, to] = [1, 2].map(|it| cluster.query(it, &["cluster", "myid"]).trim().to_string());
-    let words = ["cluster", "reshard", &at(cluster.port), "--from", &from, "--to", &to, "--yes"];
-    Outcome::of(holdfast_command(&words).args(["--slots", "2000"])).assert_code(0);
-    let lines: Vec<String> = (0..1000).map(|it| format!("APPEND key:{it} +")).collect();
+    cluster.reshard(1, 2, &["--slots", "2000"]).assert_code(0);
+    let lines: Vec<String> = (0..1000).map(|n| format!("APPEND key:{n} +")).collect();
     source.client().lines(&lines);
     let expected = contents(source.port);
     mirror(&["switch", &at(source.port), &at(cluster.port)], 0);
@@ -114,7 +113,7 @@ fn a_switch_to_a_resharded_cluster_loses_nothing_and_is_reversed() {
 
 #[test]
 fn an_empty_target_is_not_promoted_and_a_directory_of_backups_is_not_used() {
-    let (source, target, dir) = (source(), standby(), TestDir::new());
+    let (source, target, dir) = (Server::with(&[]), standby(), TestDir::new());
     assert!(mirror(&["promote", &at(target.port)], 1).contains("does not have a complete copy"));
     backup(&["create", &at(source.port), &location(&dir)], 0);
     let said = mirror(&[&at(source.port), &at(target.port), "--dir", &location(&dir)], 1);
@@ -123,12 +122,11 @@ fn an_empty_target_is_not_promoted_and_a_directory_of_backups_is_not_used() {
 
 #[test]
 fn a_full_cache_is_mirrored_to_a_target_of_the_same_size() {
-    let (source, target, dir) = (source(), standby(), TestDir::new());
+    let (source, target, dir) = (Server::with(&[]), standby(), TestDir::new());
     source.client().ok("CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru");
     target.client().ok("CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru");
-    let mut process = start(&dir, [source.port, target.port], &[]);
-    process.wait_for_log("The target has").expect("a copy");
-    let lines: Vec<String> = (0..20_000).map(|it| format!("SET {it} {it:01000}")).collect();
+    let _process = copy(&dir, [source.port, target.port], &[]);
+    let lines: Vec<String> = (0..20_000).map(|n| format!("SET {n} {n:01000}")).collect();
     lines.chunks(100).for_each(|lines| drop(source.client().lines(lines)));
     mirror(&["switch", &at(source.port), &at(target.port)], 0);
     assert!(source.client().number("evicted_keys") > 10_000);
@@ -149,7 +147,7 @@ fn the_size_of_a_mirrors_transaction_does_not_count_against_maxmemory() {
 
 #[test]
 fn a_mirror_refuses_its_own_source_and_a_wrong_password() {
-    let (source, target, dir) = (source(), standby(), TestDir::new());
+    let (source, target, dir) = (Server::with(&[]), standby(), TestDir::new());
     target.client().lines(&["REPLAY MIRROR", "SET kept 1"]);
     let mut process = start(&dir, [target.port, target.port], &["--replace"]);
     assert!(!process.wait().success() && process.log().contains("are one deployment"));
@@ -162,9 +160,8 @@ fn a_mirror_refuses_its_own_source_and_a_wrong_password() {
 
 #[test]
 fn an_interrupted_switch_lets_the_source_accept_writes_again() {
-    let (source, target, dir) = (source(), standby(), TestDir::new());
-    let mut process = start(&dir, [source.port, target.port], &[]);
-    process.wait_for_log("The target has").expect("a copy");
+    let (source, target, dir) = (Server::with(&[]), standby(), TestDir::new());
+    let mut process = copy(&dir, [source.port, target.port], &[]);
     process.kill();
     source.client().ok("SET late 1");
     let mut switch =
@@ -177,12 +174,11 @@ fn an_interrupted_switch_lets_the_source_accept_writes_again() {
 
 #[test]
 fn a_target_that_would_evict_keys_is_promoted_only_on_request() {
-    let (source, target, dir) = (source(), standby(), TestDir::new());
+    let (source, target, dir) = (Server::with(&[]), standby(), TestDir::new());
     target.client().ok("CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru");
     let lines: Vec<String> = (0..12_000).map(|key| format!("SET {key} {key:01000}")).collect();
     lines.chunks(100).for_each(|lines| drop(source.client().lines(lines)));
-    let mut process = start(&dir, [source.port, target.port], &[]);
-    process.wait_for_log("The target has").expect("a copy");
+    let _process = copy(&dir, [source.port, target.port], &[]);
     let (from, to) = (at(source.port), at(target.port));
     assert!(mirror(&["switch", &from, &to], 1).contains("would evict keys"));
     assert!(mirror(&["promote", &to], 1).contains("would evict keys"));
@@ -193,10 +189,9 @@ fn a_target_that_would_evict_keys_is_promoted_only_on_request() {
 
 #[test]
 fn a_mirror_that_is_restarted_with_replace_keeps_a_promoted_target() {
-    let (source, target, dir) = (source(), standby(), TestDir::new());
+    let (source, target, dir) = (Server::with(&[]), standby(), TestDir::new());
     let ports = [source.port, target.port];
-    let mut process = start(&dir, ports, &["--replace"]);
-    process.wait_for_log("The target has").expect("a copy");
+    let mut process = copy(&dir, ports, &["--replace"]);
     mirror(&["promote", &at(target.port)], 0);
     assert!(process.wait().success());
     target.client().ok("SET after-promotion 1");
@@ -207,6 +202,6 @@ fn a_mirror_that_is_restarted_with_replace_keeps_a_promoted_target() {
     assert_eq!(target.client().line("GET after-promotion"), "1");
 
     let new_dir = TestDir::new();
-    start(&new_dir, ports, &["--replace"]).wait_for_log("The target has").expect("a copy");
+    copy(&new_dir, ports, &["--replace"]);
     assert_eq!(target.client().line("EXISTS after-promotion"), ":0");
 }

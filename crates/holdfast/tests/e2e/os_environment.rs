@@ -142,8 +142,11 @@ fn cpu_lists_apply_to_their_threads_and_an_unusable_one_is_reported() {
     let of_thread = |name: &str| {
         let tasks = fs::read_dir(format!("/proc/{}/task", server.pid())).expect("threads");
         let mut all =
-            tasks.filter_map(|it| fs::read_to_string(it.ok()?.path().join("status")).ok());
-        cpus(&all.find(|it| it.starts_with(&format!("Name:\t{name}\n"))).expect("the thread"))
+            tasks.filter_map(|task| fs::read_to_string(task.ok()?.path().join("status")).ok());
+        cpus(
+            &all.find(|status| status.starts_with(&format!("Name:\t{name}\n")))
+                .expect("the thread"),
+        )
     };
     let found = [cpus(&server.proc("status")), of_thread("jobs"), of_thread("files")];
     assert_eq!(found, [first, last, &all]);

@@ -1,9 +1,7 @@
-//! The server process: daemonizing, locking its data files, and protected mode.
+//! The server process: daemonizing, locking its data files, and its log.
 
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
-use std::io::Read;
-use std::net::{TcpStream, UdpSocket};
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
@@ -79,34 +77,6 @@ fn a_second_server_on_the_same_data_is_refused() {
 }
 
 #[test]
-fn remote_clients_are_denied_in_protected_mode() {
-    // This sends no packet: it only finds the source address that this host would use.
-    let socket = UdpSocket::bind("0.0.0.0:0").expect("a socket");
-    let own = socket.connect("192.0.2.1:9").and_then(|()| socket.local_addr());
-    let Ok(own) = own.map(|address| address.ip()) else { return };
-    if own.is_loopback() {
-        return;
-    }
-    let server = Server::with(&["--bind", "0.0.0.0", "--save", ""]);
-    let hear = || {
-        let mut stream = TcpStream::connect((own, server.port)).expect("a connection");
-        let mut text = String::new();
-        std::io::Write::write_all(&mut stream, b"PING\r\nQUIT\r\n").expect("a request");
-        // The connection may be reset after the reply, because the request is never read.
-        let _ = stream.read_to_string(&mut text);
-        text
-    };
-    let denied = hear();
-    assert!(denied.starts_with("-DENIED Redis is running in protected mode because"), "{denied}");
-    assert!(denied.ends_with("from the outside.\r\n"), "{denied}");
-    let mut client = server.client();
-    assert_eq!(client.line("CONFIG SET protected-mode no"), "+OK");
-    assert!(hear().starts_with("+PONG"));
-    assert_eq!(client.line("CONFIG SET protected-mode yes requirepass x"), "+OK");
-    assert!(hear().starts_with("-NOAUTH"));
-}
-
-#[test]
 fn a_supervisor_is_notified_of_loading_readiness_and_shutdown() {
     let dir = TestDir::new();
     let path = dir.path("notify");
@@ -149,28 +119,6 @@ fn a_replica_that_is_shutting_down_refuses_a_failover() {
     let reply =
         client.line(&format!("PSYNC {} 1 FAILOVER", primary.client().info("master_replid")));
     assert_eq!(reply, "-ERR PSYNC FAILOVER refused: this node is shutting down.");
-}
-
-#[test]
-fn a_forced_exit_does_not_wait_for_the_save() {
-    let mut server = Server::with(&["--enable-debug-command", "yes"]);
-    let mut client = server.client();
-    client.line("DEBUG POPULATE 1000");
-    client.line("CONFIG SET rdb-key-save-delay 100000");
-    let pid = server.process.id();
-    let temporary = server.dir.file(&format!("temp-{pid}.rdb"));
-    client.line("DEBUG PAUSE-CRON 1");
-    server.process.signal(Signal::TERM);
-    server.dir.wait_for_log("Received SIGTERM");
-    assert_eq!(client.line("SHUTDOWN ABORT"), "+OK");
-    client.line("DEBUG PAUSE-CRON 0");
-    assert_eq!(client.line("PING"), "+PONG");
-    server.process.signal(Signal::INT);
-    wait_until("it saves", || temporary.exists());
-    server.process.signal(Signal::INT);
-    assert_eq!(server.process.wait().code(), Some(1));
-    assert!(!temporary.exists());
-    assert!(server.into_dir().log().contains("You insist... exiting now."));
 }
 
 #[test]

@@ -35,9 +35,7 @@ fn logged(dir: &TestDir, text: &str) {
 fn pools_for_memcached_are_named_whenever_the_file_is_read() {
     let proxy = Server::run(TestDir::new(), |dir, port| {
         write_pools(dir, &format!("127.0.0.1:{port}"));
-        let mut command = Command::new(holdfast());
-        command.arg("proxy").arg(dir.path("pools.yml"));
-        command
+        holdfast_command(&["proxy", &dir.path("pools.yml").to_string_lossy()])
     });
     let said = |proxy: &Server| proxy.dir.log().matches(PASSED_OVER).count();
     let before = said(&proxy);

@@ -111,9 +111,8 @@ fn a_backup_replaces_the_previous_one_atomically() {
     fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("ours alone");
     symlink("backup.rdb", &link).expect("a link");
     let backup = |port: u16| {
-        let mut command = Command::new(holdfast());
-        command.args(["cli", "-p", &port.to_string(), "--rdb"]).arg(&link);
-        command.output().expect("it runs").status.success()
+        let mut command = holdfast_command(&["cli", "-p", &port.to_string(), "--rdb"]);
+        Outcome::of(command.arg(&link)).code == Some(0)
     };
     // A server that announces more bytes than it sends.
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");

@@ -1,6 +1,6 @@
 //! Replication between Holdfast processes.
 
-use crate::support::replication::{count, replicate_from};
+use crate::support::replication::{count, replica_of, replicate_from};
 use testkit::client::show;
 use testkit::{Server, wait_until};
 
@@ -21,16 +21,7 @@ fn monitor_on_a_replica_shows_replicated_commands() {
 #[test]
 fn the_replication_link_uses_the_configured_source_address() {
     let primary = Server::with(&["--bind", "0.0.0.0", "--protected-mode", "no"]);
-    let port = primary.port.to_string();
-    let replica = Server::with(&[
-        "--replicaof",
-        "127.0.0.1",
-        &port,
-        "--bind-source-addr",
-        "127.0.0.2",
-        "--repl-timeout",
-        "5",
-    ]);
+    let replica = replica_of(&primary, &["--bind-source-addr", "127.0.0.2", "--repl-timeout", "5"]);
     let mut client = primary.client();
     wait_until("the replica comes from there", || {
         client.info("slave0").starts_with("ip=127.0.0.2,")
@@ -118,7 +109,7 @@ fn the_log_says_when_too_few_replicas_stop_writes() {
     let mut primary = Server::with(&["--min-replicas-to-write", "1"]);
     assert!(primary.client().line("SET a 1").starts_with("-NOREPLICAS"));
     primary.process.wait_for_log("# Rejecting writes with NOREPLICAS: 0").expect("a warning");
-    let _replica = Server::with(&["--replicaof", "127.0.0.1", &primary.port.to_string()]);
+    let _replica = replica_of(&primary, &[]);
     primary.process.wait_for_log("no longer rejects writes").expect("a notice");
     assert_eq!(primary.client().line("SET a 1"), "+OK");
     assert_eq!(primary.dir.log().matches("NOREPLICAS").count(), 1);

@@ -84,3 +84,13 @@ fn an_odd_host_name_stays_text() {
         assert!(!server.dir.log().contains("\nrole:forged"));
     }
 }
+
+#[test]
+fn a_script_error_does_not_crash_the_server() {
+    let server = Server::start();
+    let mut client = server.client();
+    for text in ["error({})", "return cjson.decode('x')", "return redis.call('nosuch')", "x = 1"] {
+        assert!(eval(&mut client, text, &[]).starts_with("-ERR"), "{text}");
+    }
+    assert_eq!(client.line("PING"), "+PONG");
+}

@@ -164,7 +164,7 @@ fn a_replica_that_missed_flushall_is_emptied_after_a_crash_of_the_primary() {
     primary.start();
     replica.start();
     replica.wait("master_link_status", "up");
-    assert_eq!([&primary, &replica].map(|it| it.client().integer("DBSIZE")), [0, 0]);
+    assert_eq!([&primary, &replica].map(|server| server.client().integer("DBSIZE")), [0, 0]);
 }
 
 #[test]
@@ -187,5 +187,5 @@ fn a_cache_restarts_empty_despite_the_dumps_of_full_syncs() {
     replica.start();
     primary.start();
     replica.wait("master_link_status", "up");
-    assert_eq!([&primary, &replica].map(|it| it.client().integer("DBSIZE")), [0, 0]);
+    assert_eq!([&primary, &replica].map(|server| server.client().integer("DBSIZE")), [0, 0]);
 }

@@ -134,10 +134,14 @@ fn a_client_that_leaves_while_its_save_runs_leaves_no_reply_behind() {
         witness.wait_for_info("connected_clients", "1");
         // One of these reuses the connection number of the client that disconnected.
         let mut others: Vec<Client> = (0..4).map(|_| server.client()).collect();
-        others.iter_mut().for_each(|client| assert_eq!(client.line("ECHO first"), "first"));
+        for client in &mut others {
+            assert_eq!(client.line("ECHO first"), "first");
+        }
         let in_time = witness.info("rdb_bgsave_in_progress") == "1";
         witness.wait_for_info("rdb_bgsave_in_progress", "0");
-        others.iter_mut().for_each(|client| assert_eq!(client.line("ECHO second"), "second"));
+        for client in &mut others {
+            assert_eq!(client.line("ECHO second"), "second");
+        }
         drop(others);
         witness.wait_for_info("connected_clients", "1");
         in_time

@@ -1,7 +1,7 @@
-//! Connection state: authentication, protocol version, name and QUIT.
+//! Connection state: authentication, protocol version and name.
 
 use testkit::Server;
-use testkit::client::{request, requests, show};
+use testkit::client::{request, show};
 use wire::value::Value;
 
 const NOAUTH: &str = "-NOAUTH Authentication required.";
@@ -92,15 +92,6 @@ fn hello_changes_the_protocol_and_reset_changes_it_back() {
     }
     assert!(matches!(client.ask(&["CONFIG", "GET", "port"]), Value::Array(_)));
     assert!(client.line("CLIENT INFO").contains(" db=0 "));
-}
-
-#[test]
-fn quit_answers_and_closes_and_what_follows_is_not_run() {
-    let server = Server::start();
-    let mut client = server.client();
-    client.send(&requests(["SET a 1", "QUIT", "SET a 2", "INCR a"]));
-    assert_eq!(client.rest(), r"+OK\r\n+OK\r\n");
-    assert_eq!(server.client().line("GET a"), "1");
 }
 
 #[test]

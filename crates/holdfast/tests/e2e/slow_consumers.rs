@@ -69,7 +69,9 @@ fn the_link_to_a_cluster_node_is_closed() {
     });
     let peer = up.pid(up.replica_of(1));
     kill_process(peer, Signal::STOP).expect("a signal");
-    DEPTHS.into_iter().for_each(|depth| flood(&mut client, "PUBLISH", depth, 200));
+    for depth in DEPTHS {
+        flood(&mut client, "PUBLISH", depth, 200);
+    }
     kill_process(peer, Signal::CONT).expect("a signal");
     wait_until("a link was closed", || {
         !client.line("CLUSTER INFO").contains("links_buffer_limit_exceeded:0")

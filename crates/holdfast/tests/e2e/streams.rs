@@ -50,7 +50,8 @@ fn a_blocked_claim_is_served_when_an_entry_becomes_idle_or_is_released() {
     client.line("XGROUP CREATE s g 0");
     client.line("XREADGROUP GROUP g first STREAMS s >");
     let claimed = claimer.line("XREADGROUP GROUP g second BLOCK 0 CLAIM 300 STREAMS s >");
-    let idle = claimed.strip_prefix("[[s [[1-0 [a b] :").and_then(|it| it.strip_suffix(" :1]]]]"));
+    let idle =
+        claimed.strip_prefix("[[s [[1-0 [a b] :").and_then(|rest| rest.strip_suffix(" :1]]]]"));
     assert!(idle.and_then(|idle| idle.parse().ok()) >= Some(300), "{claimed}");
     claimer.send(&requests(["XREADGROUP GROUP g third BLOCK 0 CLAIM 90000000 STREAMS s >"]));
     client.wait_for_info("blocked_clients", "1");

@@ -13,7 +13,8 @@ fn start(arguments: &[&str]) -> Server {
 }
 
 fn ping(port: u16, certificates: &Certificates) -> bool {
-    let reply = Connection::open_tls(port, certificates).and_then(|mut it| it.show("PING"));
+    let reply =
+        Connection::open_tls(port, certificates).and_then(|mut connection| connection.show("PING"));
     reply.is_ok_and(|reply| reply == "+PONG")
 }
 

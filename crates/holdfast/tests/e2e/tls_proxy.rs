@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
 use testkit::connection::Connection;
-use testkit::{Certificates, Process, Program, Server, ServerOptions, TestDir};
+use testkit::{Certificates, Process, Program, Server, ServerOptions, TestDir, wait_until};
 use testkit::{holdfast, ports, until};
 
 fn tls_server() -> ServerOptions {
@@ -22,11 +22,13 @@ fn node(options: ServerOptions, arguments: &[&str]) -> Server {
 }
 
 fn ask_tls(port: u16, line: &str) -> Option<String> {
-    Connection::open_tls(port, &Certificates::shared()).and_then(|mut it| it.show(line)).ok()
+    Connection::open_tls(port, &Certificates::shared())
+        .and_then(|mut connection| connection.show(line))
+        .ok()
 }
 
 fn ask_plain(port: u16, line: &str) -> Option<String> {
-    Connection::open(port).and_then(|mut it| it.show(line)).ok()
+    Connection::open(port).and_then(|mut connection| connection.show(line)).ok()
 }
 
 /// Starts a proxy that connects with TLS.
@@ -86,7 +88,7 @@ fn closed_connections_of_a_proxy_port_do_not_count_as_used_memory() {
     let mut used = || admin.info("used_memory").unwrap().parse::<u64>().unwrap();
     let before = used();
     (0..500).for_each(|_| assert_eq!(ask_tls(own, "GET a").unwrap(), "1"));
-    until("it is as low as before", || (used() < before + 1_000_000).then_some(()));
+    wait_until("it is as low as before", || used() < before + 1_000_000);
 }
 
 #[test]

@@ -18,3 +18,8 @@ fn the_cli_connects_over_a_unix_socket() {
     assert_eq!(server.client().line("GET a"), "b");
     assert!(cli(&["-s", "/nonexistent", "ping"]).starts_with("Could not connect to Redis at /non"));
 }
+
+/// Selects all requests for a sweep of faults.
+pub(crate) fn every_request(_: &str) -> bool {
+    true
+}

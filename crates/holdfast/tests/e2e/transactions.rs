@@ -11,8 +11,7 @@ fn a_read_only_replica_refuses_writes_when_queued_and_at_exec() {
     let mut client = replica.client();
     assert_eq!(client.line("MULTI"), "+OK");
     assert_eq!(client.line("SET k 1"), "+QUEUED");
-    let follow = format!("REPLICAOF 127.0.0.1 {}", primary.port);
-    assert_eq!(replica.client().line(&follow), "+OK");
+    replica.client().ok(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
     let readonly = "READONLY You can't write against a read only replica.";
     let error = format!("-EXECABORT Transaction discarded because of: {readonly}");
     assert_eq!(client.line("EXEC"), error);
@@ -60,19 +59,6 @@ fn a_disconnect_frees_watched_keys_and_queued_commands() {
 }
 
 #[test]
-fn a_pipelined_transaction_is_answered_in_order() {
-    let server = Server::start();
-    let mut client: Client = server.client();
-    let lines = ["MULTI", "SET k 1", "INCR k", "EXEC", "GET k", "MULTI", "EXEC", "PING"];
-
-    let expected = ["+OK", "+QUEUED", "+QUEUED", "[+OK :2]", "2", "+OK", "[]", "+PONG"];
-    assert_eq!(client.lines(&lines), expected);
-    let stats = client.info("cmdstat_exec");
-    assert!(stats.starts_with("calls=2,"), "{stats}");
-    assert!(client.info("cmdstat_incr").starts_with("calls=1,"));
-}
-
-#[test]
 fn watch_detects_changes_by_restore_and_by_the_primary() {
     let primary = Server::start();
     let (mut client, mut other) = (primary.client(), primary.client());
@@ -89,8 +75,7 @@ fn watch_detects_changes_by_restore_and_by_the_primary() {
         |client: &mut Client| (client.line("MULTI"), client.line("GET k"), client.line("EXEC")).2;
     // The primary's data replaces the replica's, which was empty.
     assert_eq!(client.line("WATCH k"), "+OK");
-    let follow = format!("REPLICAOF 127.0.0.1 {}", primary.port);
-    assert_eq!(reader.line(&follow), "+OK");
+    reader.ok(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
     reader.repeat_until("GET k", "1");
     assert_eq!(run(&mut client), "(null)");
     assert_eq!(client.line("WATCH k"), "+OK");

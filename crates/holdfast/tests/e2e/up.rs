@@ -93,9 +93,13 @@ fn all_nodes_may_be_killed_at_once() {
     let keys: Vec<String> = (0..20).map(|n| format!("key:{n}")).collect();
     // The first three are the primaries; each takes its own keys.
     let found = |words: &[&str]| (0..3).any(|node| up.query(node, words).trim() == "OK");
-    keys.iter().for_each(|key| assert!(found(&["set", key, "kept"]), "{key}"));
+    for key in &keys {
+        assert!(found(&["set", key, "kept"]), "{key}");
+    }
     let pids: Vec<Pid> = (0..6).map(|node| up.pid(node)).collect();
-    pids.iter().for_each(|pid| kill_process(*pid, Signal::KILL).expect("it runs"));
+    for pid in &pids {
+        kill_process(*pid, Signal::KILL).expect("it runs");
+    }
     wait_until("new processes serve all slots", || {
         let serves = |node| up.query(node, &["cluster", "info"]).contains("cluster_state:ok");
         let others = (0..6).all(|node| !pids.contains(&up.pid(node)));

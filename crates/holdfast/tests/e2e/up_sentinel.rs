@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Command;
 use testkit::client::Client;
-use testkit::{Outcome, Process, holdfast, holdfast_command, ports, until, wait_until};
+use testkit::{Outcome, Process, holdfast_command, ports, until, wait_until};
 
 /// Servers, and as many Sentinels.
 const COUNT: u16 = 3;
@@ -58,9 +58,7 @@ impl Up {
 
 /// Runs a check through Sentinels at these addresses.
 fn check(addresses: &str, options: &[&str]) -> Command {
-    let mut command = Command::new(holdfast());
-    command.args(["check", "--json", "--sentinel", addresses]).args(options);
-    command
+    holdfast_command(&[&["check", "--json", "--sentinel", addresses], options].concat())
 }
 
 #[test]
@@ -156,7 +154,9 @@ fn bad_input_is_explained(group: &Up, sentinel: &str) {
     let (_held, nobody) = deaf_address();
     let refused = |addresses: &str, options: &[&str], parts: &[&str]| {
         let said = Outcome::of(&mut check(addresses, options)).assert_code(1).stderr;
-        parts.iter().for_each(|part| assert!(said.contains(part), "no '{part}' in: {said}"));
+        for part in parts {
+            assert!(said.contains(part), "no '{part}' in: {said}");
+        }
     };
     refused(&nobody, &[], &["cannot query any Sentinel", &nobody, "up --sentinel"]);
     refused(&server, &[], &["cannot query any Sentinel", &server, "by default 26379"]);

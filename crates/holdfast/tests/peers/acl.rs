@@ -126,7 +126,7 @@ fn compare_dry_runs(program: Program, users: u64, skipped: &[&str]) {
         }
     }
     assert!(differences.is_empty(), "{differences:#?}");
-    assert!(["+OK", "command", "key", "channel"].iter().all(|it| outcomes.contains(*it)));
+    assert!(["+OK", "command", "key", "channel"].iter().all(|outcome| outcomes.contains(*outcome)));
 }
 
 #[test]
@@ -215,7 +215,9 @@ fn replies_and_the_log_match_redis_7_2() {
         let fields = |entry: &Value| {
             let Value::Map(fields) = entry else { panic!("no map") };
             let fields = fields.iter().map(|(name, value)| (show(name), show(value)));
-            fields.map(|it| if varies(&it.0) { it.0 } else { it.0 + &it.1 }).collect::<Vec<_>>()
+            fields
+                .map(|field| if varies(&field.0) { field.0 } else { field.0 + &field.1 })
+                .collect::<Vec<_>>()
         };
         let counters = ["auth", "cmd", "key", "channel"];
         let counters = counters.map(|name| client.info(&format!("acl_access_denied_{name}")));

@@ -9,11 +9,8 @@ fn slots_migrate_and_nodes_are_added_and_removed() {
     let nodes = Nodes::cluster(Program::Redis, 4);
     let (seed, first, new) = (nodes.at(1), nodes.id(0), nodes.id(3));
     nodes.fill(300);
-    let said = nodes.expect(
-        0,
-        &format!("reshard --from all --to {first} --slots 1000 --yes {seed}"),
-        "Ready to move 1000 slots.",
-    );
+    let reshard = format!("reshard --from all --to {first} --slots 1000 --yes {seed}");
+    let said = nodes.expect(0, &reshard, "Ready to move 1000 slots.");
     assert_eq!(said.lines().filter(|line| line.starts_with("Moving slot ")).count(), 1000);
     let said = nodes.expect(0, &format!("check {seed}"), "[OK] All 16384 slots covered.");
     assert!(said.contains("6461 slots") && said.contains("4961 slots"), "{said}");
@@ -101,11 +98,8 @@ fn questions(nodes: &Nodes) {
         assert!(code == 1 && said.contains("The input ended before"), "{answers:?}: {said}");
     }
     nodes.expect(0, &format!("check {seed}"), "(5461 slots)");
-    let plan = nodes.expect(
-        0,
-        &format!("reshard {seed} --dry-run --json --from {b} --to {a} --slots 2"),
-        "{\"moves\":[{\"slot\":5461,",
-    );
+    let dry_run = format!("reshard {seed} --dry-run --json --from {b} --to {a} --slots 2");
+    let plan = nodes.expect(0, &dry_run, "{\"moves\":[{\"slot\":5461,");
     assert!(plan.contains(&b), "{plan}");
     for (line, why) in [
         (format!("reshard {seed} --slots 0 --to {a}"), "How many slots do you want to move"),
@@ -127,10 +121,8 @@ fn everywhere(nodes: &Nodes) {
     let dir = nodes.nodes[0].dir.path("backup");
     let dir = dir.to_str().expect("a readable path");
     nodes.expect(0, &format!("backup {seed} {dir}"), "[OK] Backup created into: ");
-    let names: Vec<String> = fs::read_dir(dir)
-        .expect("a directory")
-        .map(|entry| entry.expect("a file").file_name().into_string().expect("a name"))
-        .collect();
+    let files = fs::read_dir(dir).expect("a directory").flatten();
+    let names = Vec::from_iter(files.map(|file| file.file_name().into_string().expect("a name")));
     assert_eq!(names.iter().filter(|name| name.ends_with(".rdb")).count(), 3, "{names:?}");
     assert!(names.contains(&String::from("nodes.json")), "{names:?}");
     // Imports one server's keys into the cluster.

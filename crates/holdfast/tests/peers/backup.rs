@@ -56,7 +56,8 @@ fn seaweedfs() -> Server {
         command.args(["server", "-s3", "-ip=127.0.0.1", "-dir=data", "-s3.config=users.json"]);
         command.args(["-master.volumeSizeLimitMB=64", "-volume.minFreeSpace=0"]);
         command.args(
-            ["master", "volume", "filer"].map(|it| format!("-{it}.port={}", ports::reserve())),
+            ["master", "volume", "filer"]
+                .map(|service| format!("-{service}.port={}", ports::reserve())),
         );
         command.args(["-s3.port.iceberg=0", "-master.telemetry=false"]);
         command.arg(format!("-s3.port={port}")).current_dir(dir.path(""));
@@ -84,16 +85,8 @@ fn a_bucket_holds_a_snapshot_of_several_parts_and_the_log_of_one_writer() {
     let (from, to) = (format!("127.0.0.1:{}", source.port), format!("127.0.0.1:{}", target.port));
     retry("the bucket", TIMEOUT, || {
         let mut curl = Command::new("curl");
-        curl.args([
-            "-fsS",
-            "--noproxy",
-            "*",
-            "-XPUT",
-            "--aws-sigv4",
-            "aws:amz:us-east-1:s3",
-            "-u",
-            "key:secret",
-        ]);
+        curl.args(["-fsS", "--noproxy", "*", "-XPUT", "-u", "key:secret"]);
+        curl.args(["--aws-sigv4", "aws:amz:us-east-1:s3"]);
         run_checked(curl.arg(format!("http://127.0.0.1:{}/backups", store.port)))
     });
     run("secret", &["create", &from, "s3://backups/shop"]).assert_code(0);
@@ -111,7 +104,9 @@ fn a_bucket_holds_a_snapshot_of_several_parts_and_the_log_of_one_writer() {
     let second = dirs[1].spawn(command("secret", &words));
     wait_until("a writer stops", || {
         source.client().integer("INCR count");
-        [&first, &second].iter().any(|it| it.log().contains("another process is writing"))
+        [&first, &second]
+            .iter()
+            .any(|follower| follower.log().contains("another process is writing"))
     });
     let count = source.client().line("GET count");
     wait_until("the last write", || {

@@ -15,6 +15,13 @@ fn both(path: &Path) -> [(Option<i32>, Vec<String>); 2] {
     })
 }
 
+/// The same for a file with these bytes.
+fn check_bytes(bytes: &[u8]) -> [(Option<i32>, Vec<String>); 2] {
+    let dir = TestDir::new();
+    fs::write(dir.file("dump.rdb"), bytes).expect("a file");
+    both(&dir.file("dump.rdb"))
+}
+
 /// Strips Redis's implementation details from a line: source locations, and the missing name of the
 /// stream type.
 fn alike(line: &str) -> String {
@@ -33,7 +40,7 @@ pub(super) fn saved(program: Program, types: &str) -> Vec<u8> {
     let server = program.start();
     let mut client = server.client();
     let long = format!("SET long {}", "0123456789".repeat(20));
-    for line in [
+    let lines = [
         "SET text hello",
         "SET number 12345",
         &long,
@@ -45,11 +52,8 @@ pub(super) fn saved(program: Program, types: &str) -> Vec<u8> {
         "ZADD sorted 1.5 a 2 b",
         "SELECT 3",
         "SET other 1",
-    ] {
-        let reply = client.line(line);
-        assert!(!reply.starts_with('-'), "{line}: {reply}");
-    }
-    for line in types.lines() {
+    ];
+    for line in lines.into_iter().chain(types.lines()) {
         let reply = client.line(line);
         assert!(!reply.starts_with('-'), "{line}: {reply}");
     }
@@ -62,23 +66,19 @@ const STREAM: &str = "XADD stream 1-1 a b\nXGROUP CREATE stream group 0\n\
 
 #[test]
 fn complete_files_are_valid() {
-    let dir = TestDir::new();
     for (program, types) in
         [(Program::Holdfast, ""), (Program::Redis, ""), (Program::Redis, STREAM)]
     {
-        let path = dir.file("dump.rdb");
         let mut bytes = saved(program, types);
         let length = bytes.len();
-        fs::write(&path, &bytes).expect("a file");
-        let [theirs, ours] = both(&path);
+        let [theirs, ours] = check_bytes(&bytes);
         assert_eq!(ours, theirs);
         assert_eq!(ours.0, Some(0));
         assert!(ours.1.contains(&format!("[offset {length}] \\o/ RDB looks OK! \\o/")), "{ours:?}");
         // Without a checksum, and with trailing bytes.
         bytes[length - 8..].fill(0);
         bytes.extend_from_slice(b"more");
-        fs::write(&path, &bytes).expect("a file");
-        let [theirs, ours] = both(&path);
+        let [theirs, ours] = check_bytes(&bytes);
         assert_eq!(ours, theirs);
         assert_eq!(ours.0, Some(0));
     }
@@ -86,12 +86,9 @@ fn complete_files_are_valid() {
 
 #[test]
 fn truncation_is_reported_at_the_same_offset() {
-    let dir = TestDir::new();
-    let path = dir.file("cut.rdb");
     let bytes = saved(Program::Redis, STREAM);
     for length in 0..bytes.len() {
-        fs::write(&path, &bytes[..length]).expect("a file");
-        let [theirs, ours] = both(&path).map(|(status, mut lines)| {
+        let [theirs, ours] = check_bytes(&bytes[..length]).map(|(status, mut lines)| {
             // Redis has a separate message for each part of a stream that may be missing.
             let stream = lines.iter().any(|line| line.contains("(stream-v2)"));
             let reason = lines.iter_mut().skip_while(|line| !line.contains("ERROR")).nth(1);
@@ -107,8 +104,6 @@ fn truncation_is_reported_at_the_same_offset() {
 
 #[test]
 fn corruption_is_reported_at_the_same_offset() {
-    let dir = TestDir::new();
-    let path = dir.file("damaged.rdb");
     let sound = saved(Program::Redis, "");
     let after = |text: &[u8]| {
         let found = sound.windows(text.len()).position(|window| window == text);
@@ -130,8 +125,7 @@ fn corruption_is_reported_at_the_same_offset() {
     ] {
         let mut bytes = sound.clone();
         bytes[place] = byte;
-        fs::write(&path, &bytes).expect("a file");
-        let [theirs, ours] = both(&path);
+        let [theirs, ours] = check_bytes(&bytes);
         assert_eq!(ours, theirs, "{byte} at {place}");
         assert_eq!(ours.0, Some(1));
     }

@@ -61,8 +61,7 @@ const SAME: &[&str] = &[
 
 #[test]
 fn client_subcommands_match_redis() {
-    let ours = Server::start();
-    let theirs = Program::Redis.start();
+    let [ours, theirs] = [Program::Holdfast, Program::Redis].map(Program::start);
     for line in SAME {
         let answer = |server: &Server| server.client().exchange(&requests([*line]));
         assert_eq!(answer(&ours), answer(&theirs), "{line}");
@@ -87,8 +86,7 @@ fn client_subcommands_match_redis() {
 
 #[test]
 fn lolwut_without_a_number_prints_only_the_version() {
-    let ours = Server::start();
-    let theirs = Program::Redis.start();
+    let [ours, theirs] = [Program::Holdfast, Program::Redis].map(Program::start);
     let answer = |server: &Server| {
         let mut client = server.client();
         let version = client.info("redis_version");
@@ -100,8 +98,7 @@ fn lolwut_without_a_number_prints_only_the_version() {
 
 #[test]
 fn client_reply_suppresses_replies() {
-    let ours = Server::start();
-    let theirs = Program::Redis.start();
+    let [ours, theirs] = [Program::Holdfast, Program::Redis].map(Program::start);
     let large = "x".repeat(40_000);
     for lines in [
         vec!["CLIENT REPLY OFF", "SET k 1", "NOSUCH", "GET", "CLIENT REPLY ON", "GET k"],
@@ -126,8 +123,7 @@ fn client_reply_suppresses_replies() {
 
 #[test]
 fn monitor_shows_executed_commands() {
-    let ours = Server::start();
-    let theirs = Program::Redis.start();
+    let [ours, theirs] = [Program::Holdfast, Program::Redis].map(Program::start);
     let lines = [
         "MULTI",
         "SET a 1",

@@ -39,16 +39,7 @@ fn addresses<'s>(servers: impl IntoIterator<Item = &'s Server>) -> String {
 }
 
 /// What the import prints, as an error if it fails.
-fn import(up: &Up, from: &str, proxies: &[&Server]) -> Result<String, String> {
-    import_with(up, from, proxies, &[])
-}
-
-fn import_with(
-    up: &Up,
-    from: &str,
-    proxies: &[&Server],
-    options: &[&str],
-) -> Result<String, String> {
+fn import(up: &Up, from: &str, proxies: &[&Server], options: &[&str]) -> Result<String, String> {
     let mut command = holdfast_command(&["cluster", "import", &local(up.port), "--from", from]);
     command.args(["--proxy", &addresses(proxies.iter().copied())]).args(options);
     let outcome = Outcome::of(&mut command);
@@ -95,12 +86,12 @@ fn a_pool_is_imported_under_load_without_data_loss() {
         (file.display().to_string(), &other, "do not place keys as"),
         (file.display().to_string(), &proxies[0], "it has keys in db0, and only db3 is imported"),
     ] {
-        assert!(import(&up, &from, &[proxy]).expect_err("keys would be missed").contains(why));
+        assert!(import(&up, &from, &[proxy], &[]).expect_err("keys would be missed").contains(why));
     }
     let (said, rounds) = std::thread::scope(|scope| {
         let worker = scope.spawn(|| work(proxies[1].client(), &stop));
         let options = ["--ignore-other-databases"];
-        let said = import_with(&up, &file.to_string_lossy(), &proxies.each_ref(), &options);
+        let said = import(&up, &file.to_string_lossy(), &proxies.each_ref(), &options);
         stop.store(true, Relaxed);
         (said.expect("it moves"), worker.join().expect("all replies are right"))
     });
@@ -130,14 +121,16 @@ fn groups_behind_another_proxy_are_imported_once_conflicts_are_resolved() {
     let (up, servers) = (Up::with_node_timeout(15_000), servers());
     let other = pool(&servers.each_ref().map(|server| server.port), "");
     let groups = addresses(&servers);
-    assert!(import(&up, &groups, &[&other]).expect_err("it cannot").contains("names no cluster"));
+    assert!(
+        import(&up, &groups, &[&other], &[]).expect_err("it cannot").contains("names no cluster")
+    );
     let ours = pool(&[other.port], &format!("cluster: 127.0.0.1:{}", up.port));
     let mut client = ours.client();
     assert_eq!(client.line("MSET a 1 b 2 c 3 d 4"), "+OK");
     let library = "#!lua name=l\nredis.register_function('f', function() return 7 end)";
     assert_eq!(client.call(&["FUNCTION", "LOAD", library]), "l");
     assert_eq!(up.query(0, &["-c", "set", "a", "theirs"]).trim(), "OK");
-    let said = import(&up, &groups, &[&ours]).expect_err("a key is in the way");
+    let said = import(&up, &groups, &[&ours], &[]).expect_err("a key is in the way");
     assert!(said.contains(r#"key "a": BUSYKEY"#), "{said}");
     assert_eq!(client.line("INCR a"), ":2");
     (0..3).for_each(|node| assert_eq!(up.query(node, &["flushall"]).trim(), "OK"));
@@ -145,15 +138,15 @@ fn groups_behind_another_proxy_are_imported_once_conflicts_are_resolved() {
     (0..3).for_each(|node| assert_eq!(up.query(node, &evict("16mb")).trim(), "OK"));
     let (value, keys) = ("x".repeat(1 << 20), || (0..64).map(|n| format!("large{n}")));
     keys().for_each(|key| assert_eq!(client.call(&["SET", &key, &value]), "+OK"));
-    let said = import(&up, &groups, &[&ours]).expect_err("keys would be missing");
+    let said = import(&up, &groups, &[&ours], &[]).expect_err("keys would be missing");
     assert!(said.contains("it has evicted keys during the import"), "{said}");
     keys().for_each(|key| assert_eq!(client.call(&["DEL", &key]), ":1"));
     for words in [&evict("0")[..], &["flushall"]] {
         (0..3).for_each(|node| assert_eq!(up.query(node, words).trim(), "OK"));
     }
-    import(&up, &groups, &[&ours]).expect("it moves");
+    import(&up, &groups, &[&ours], &[]).expect("it moves");
     drop(servers);
     assert_eq!([client.line("MGET a b c d"), client.line("FCALL f 1 a")], ["[2 2 3 4]", ":7"]);
-    let said = import(&up, &groups, &[&ours]).expect_err("the import has finished");
+    let said = import(&up, &groups, &[&ours], &[]).expect_err("the import has finished");
     assert!(said.contains("this port already serves a cluster"), "{said}");
 }

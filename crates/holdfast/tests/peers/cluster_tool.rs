@@ -45,9 +45,9 @@ fn output_matches_redis_cli() {
         format!("--no-auth-warning -u redis://x:y@h --cluster info {seed}"),
     ] {
         let [ours, theirs] =
-            [holdfast_command(&["cli"]), Command::new("redis-cli")].map(|mut it| {
-                it.args(line.split(' ')).env("TERM", "dumb").env_remove("REDISCLI_AUTH");
-                Outcome::with_input(&mut it, "no\n")
+            [holdfast_command(&["cli"]), Command::new("redis-cli")].map(|mut command| {
+                command.args(line.split(' ')).env("TERM", "dumb").env_remove("REDISCLI_AUTH");
+                Outcome::with_input(&mut command, "no\n")
             });
         assert_eq!(ours, theirs, "ours and Redis's, {line}");
     }

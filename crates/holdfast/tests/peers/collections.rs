@@ -147,7 +147,7 @@ fn a_few_long_elements_have_the_encoding_and_the_rdb_type_of_redis() {
         SREM s LONG;SADD t LONG a;ZADD z 1 a 0.5 LONG;ZUNIONSTORE u 1 z;ZREM z LONG;COPY z y;\
         ZUNIONSTORE v 1 z;SUNIONSTORE w t;DEBUG RELOAD";
     let debug = ["--enable-debug-command", "yes"];
-    let servers = [Program::Holdfast, Program::Redis72].map(|it| it.start_with(&debug));
+    let servers = [Program::Holdfast, Program::Redis72].map(|program| program.start_with(&debug));
     let mut clients = servers.each_ref().map(Server::client);
     for line in lines.replace("LONG", &long).split(';') {
         let [ours, theirs] = clients.each_mut().map(|client| {
@@ -157,7 +157,7 @@ fn a_few_long_elements_have_the_encoding_and_the_rdb_type_of_redis() {
             }
             for key in ["h", "z", "u"] {
                 let payload = client.ask(&["DUMP", key]);
-                seen.push(format!("{:?}", payload.as_bytes().map(|it| it[0])));
+                seen.push(format!("{:?}", payload.as_bytes().map(|bytes| bytes[0])));
             }
             seen
         });
@@ -169,7 +169,7 @@ fn a_few_long_elements_have_the_encoding_and_the_rdb_type_of_redis() {
 fn a_few_long_elements_take_little_more_memory_than_their_bytes() {
     let (server, long) = (Server::start(), "x".repeat(100));
     let mut client = server.client();
-    client.lines(&["HSET h f", "SADD s", "ZADD z 1"].map(|it| format!("{it} {long}")));
+    client.lines(&["HSET h f", "SADD s", "ZADD z 1"].map(|line| format!("{line} {long}")));
     for round in ["written", "restored"] {
         for key in ["h", "s", "z"] {
             assert!(client.integer(&format!("MEMORY USAGE {key}")) < 160, "{key}, {round}");

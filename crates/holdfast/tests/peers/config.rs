@@ -1,5 +1,6 @@
 //! Directives, their defaults and CONFIG SET, compared with Redis.
 
+use crate::support::replication::replica_of;
 use std::collections::BTreeMap;
 use std::fs;
 use testkit::client::{Client, items, show};
@@ -50,19 +51,21 @@ fn names_and_defaults_are_those_of_redis() {
     for (name, value) in &theirs {
         assert_eq!(ours.remove(name).as_ref(), Some(value), "{name}");
     }
-    let [valkey, redis] = [Program::Valkey, Program::Redis88].map(|it| all(&it.start_with(&[])));
+    let [valkey, redis] =
+        [Program::Valkey, Program::Redis88].map(|program| all(&program.start_with(&[])));
     let is_older = |name: &str| theirs.contains_key(name) || matches!(name, "port" | "dir");
     for name in valkey.keys().filter(|name| !is_older(name)) {
         assert!(ours.contains_key(name), "{name}");
     }
-    ours.retain(|name, value| ![&valkey, &redis].iter().any(|it| it.get(name) == Some(value)));
+    ours.retain(|name, value| {
+        ![&valkey, &redis].iter().any(|settings| settings.get(name) == Some(value))
+    });
     assert_eq!(ours.into_keys().collect::<Vec<_>>(), OWN);
 }
 
 #[test]
 fn values_that_redis_8_added_are_read_and_shown_alike() {
-    let ours = Server::start();
-    let theirs = Program::Redis88.start();
+    let [ours, theirs] = [Program::Holdfast, Program::Redis88].map(Program::start);
     for (name, value) in [
         ("maxmemory-policy", "foo"),
         ("maxmemory-policy", "volatile-lrm"),
@@ -88,8 +91,7 @@ fn values_that_redis_8_added_are_read_and_shown_alike() {
 
 #[test]
 fn config_set_accepts_and_rejects_the_same_values_as_redis() {
-    let ours = Server::start();
-    let theirs = Program::Redis.start();
+    let [ours, theirs] = [Program::Holdfast, Program::Redis].map(Program::start);
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
     for words in [
         &["maxmemory", "10x"][..],
@@ -199,7 +201,7 @@ fn rename_command_matches_redis() {
                 rename-command set \"store it\"\nrepl-diskless-sync-delay 0\n";
     let server = |program| ServerOptions::new(program).config(text).start();
     let (ours, theirs) = (server(Program::Holdfast), server(Program::Redis));
-    let replica = Server::with(&["--replicaof", "127.0.0.1", &ours.port.to_string()]);
+    let replica = replica_of(&ours, &[]);
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
     for words in [
         &["CONFIG", "GET", "port"][..],

@@ -50,7 +50,7 @@ fn sentinels_of_every_vendor_are_compared() {
     assert_eq!(column(&report["nodes"], "server").len(), 6, "{report:#}");
     let differs = format!("'3' on {}.", local(group.sentinels[1].port));
     assert!(
-        column(&report["risks"], "message").iter().any(|it| it.ends_with(&differs)),
+        column(&report["risks"], "message").iter().any(|message| message.ends_with(&differs)),
         "{report:#}"
     );
 }
@@ -74,7 +74,8 @@ fn the_documented_user_suffices_over_tls() {
     let replicaof = format!("replicaof 127.0.0.1 {}\n", primary.port);
     let replica = start(Program::Valkey, &user.replace("+eventlog|get", ""), &replicaof);
     let report = until("the replica is in sync", || {
-        Some(doctor(primary.port, &options).1).filter(|it| node(it, replica.port)["link"] == "up")
+        Some(doctor(primary.port, &options).1)
+            .filter(|report| node(report, replica.port)["link"] == "up")
     });
     let checks = column(&report["risks"], "check");
     assert!(!checks.contains(&"not-checked") && !checks.contains(&"unreachable"), "{report:#}");

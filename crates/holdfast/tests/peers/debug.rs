@@ -6,7 +6,7 @@ use testkit::{Program, Server};
 #[test]
 fn debug_replies_match_redis() {
     let arguments = ["--save", "", "--enable-debug-command", "yes"];
-    let servers = [Program::Holdfast, Program::Redis].map(|it| it.start_with(&arguments));
+    let servers = [Program::Holdfast, Program::Redis].map(|program| program.start_with(&arguments));
     let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
     let kinds = "string integer double null array set map attrib verbatim true false bignum nosuch";
     let kinds: Vec<_> = kinds.split(' ').map(|kind| format!("DEBUG PROTOCOL {kind}")).collect();

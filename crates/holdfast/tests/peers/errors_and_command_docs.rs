@@ -49,7 +49,7 @@ MOVE a 1";
 #[test]
 fn errors_in_a_cluster_are_those_of_redis() {
     let arguments = ["--save", "", "--cluster-enabled", "yes"];
-    let servers = [Program::Holdfast, Program::Redis].map(|it| it.start_with(&arguments));
+    let servers = [Program::Holdfast, Program::Redis].map(|program| program.start_with(&arguments));
     let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
     let mut compare = |when: &str| {
         for line in WRONG.lines() {

@@ -1,14 +1,20 @@
 //! Files written by Holdfast and loaded by redis-server 7.0, and the reverse.
 
 use rustix::process::Signal;
-use std::fs;
-use std::process::Command;
-use testkit::{Program, Server, TestDir, holdfast, wait_until};
+use testkit::{Program, Server, ServerOptions, wait_until};
 
 /// Replaces a server with one of `program` in the same directory.
 fn then(server: Server, program: Program, arguments: &[&str]) -> Server {
     let (_, dir) = server.stop(Signal::TERM);
     Server::of(program, dir, arguments)
+}
+
+/// Asserts that a new Redis replica gets the key `a` and the library `shop`.
+fn assert_reaches_redis(primary: &Server) {
+    let port = primary.port.to_string();
+    let replica = Program::Redis.start_with(&["--replicaof", "127.0.0.1", &port]);
+    replica.client().repeat_until("GET a", "2");
+    assert_eq!(replica.client().line("FUNCTION LIST").matches("shop").count(), 1);
 }
 
 #[test]
@@ -21,11 +27,7 @@ fn functions_survive_rdb_files_and_full_syncs() {
     // Through a Redis RDB file, to a Redis replica, and through a Holdfast RDB file.
     let ours = then(first, Program::Holdfast, &["--save", "900 1"]);
     assert_eq!(ours.client().line("SET a 2"), "+OK");
-    let port = ours.port.to_string();
-    let replica = Program::Redis.start_with(&["--replicaof", "127.0.0.1", &port]);
-    wait_until("the replica has it", || replica.client().line("GET a") == "2");
-    assert_eq!(replica.client().call(&["FUNCTION", "LIST"]).matches("shop").count(), 1);
-    drop(replica);
+    assert_reaches_redis(&ours);
     let last = then(ours, Program::Redis, &["--save", ""]);
     assert_eq!(last.client().call(&["FCALL", "price", "0"]), ":7");
 
@@ -33,10 +35,7 @@ fn functions_survive_rdb_files_and_full_syncs() {
     let port = last.port.to_string();
     let middle = Server::with(&["--replicaof", "127.0.0.1", &port]);
     wait_until("ours has it", || middle.client().line("GET a") == "2");
-    let port = middle.port.to_string();
-    let replica = Program::Redis.start_with(&["--replicaof", "127.0.0.1", &port]);
-    wait_until("the replica has it", || replica.client().line("GET a") == "2");
-    assert_eq!(replica.client().call(&["FUNCTION", "LIST"]).matches("shop").count(), 1);
+    assert_reaches_redis(&middle);
 }
 
 #[test]
@@ -66,16 +65,9 @@ fn redis_starts_on_our_nodes_conf() {
 
 #[test]
 fn redis_starts_with_a_config_file_rewritten_by_holdfast() {
-    let ours = Server::run(TestDir::new(), |dir, port| {
-        let file = dir.path("server.conf");
-        let lines = "server-cpulist 0-1\nbio-cpulist 0\nbgsave-cpulist 0\naof-rewrite-cpulist 0";
-        let text = format!("port {port}\nbind 127.0.0.1\nsave \"\"\n{lines}\n");
-        fs::write(&file, text).expect("a file");
-        let mut command = Command::new(holdfast());
-        command.arg("server").arg(file).arg("--dir").arg(dir.data());
-        command
-    });
-    let mut client = ours.client();
+    let lines = "server-cpulist 0-1\nbio-cpulist 0\nbgsave-cpulist 0\naof-rewrite-cpulist 0";
+    let ours = ServerOptions::new(Program::Holdfast).config(&format!("save \"\"\n{lines}")).start();
+    let (mut client, file) = (ours.client(), ours.config_file());
     // Every directive that Redis 7.0 has; it is built without `activedefrag`.
     let control = Program::Redis.start_with(&[]).client().line("CONFIG GET *");
     let known = |name| control.trim_matches(['[', ']']).split(' ').any(|word| word == name);
@@ -98,9 +90,9 @@ fn redis_starts_with_a_config_file_rewritten_by_holdfast() {
     assert!(changed > 90, "{changed}");
     assert_eq!(client.line("CONFIG REWRITE"), "+OK");
     let (_, dir) = ours.stop(Signal::TERM);
-    let theirs = Server::run(dir, |dir, port| {
+    let theirs = Server::run(dir, |_, port| {
         let mut command = Program::Redis.command();
-        command.arg(dir.path("server.conf")).args(["--port", &port.to_string()]);
+        command.arg(file).args(["--port", &port.to_string()]);
         command
     });
     assert_eq!(theirs.client().line("CONFIG GET server_cpulist"), "[server_cpulist 0-1]");

@@ -1,8 +1,8 @@
 //! Every mode of full sync, between Redis and Holdfast servers.
 
-use crate::replication::{PAIRS, assert_equal, under_writes};
+use crate::replication::{PAIRS, assert_equal, syncs, under_writes};
 use crate::support::full_sync::sync;
-use crate::support::replication::{count, replicate_from, start};
+use crate::support::replication::{replicate_from, start};
 use std::io::{BufRead, BufReader, Read};
 use std::net::TcpStream;
 use std::process::Command;
@@ -17,31 +17,30 @@ fn full_sync_works_with_every_send_and_load_mode() {
             for load in ["disabled", "on-empty-db", "swapdb"] {
                 let replica = start(of_replica, &["--repl-diskless-load", load]);
                 assert_eq!(replica.client().line("SET own 1"), "+OK");
-                under_writes(&primary, || {
-                    replicate_from(&replica, primary.port);
-                });
+                under_writes(&primary, || replicate_from(&replica, primary.port));
                 assert_equal(&replica, &primary);
                 assert_eq!(replica.client().line("GET own"), "(null)");
             }
-            let (full, partial) =
-                (count(&primary, "sync_full"), count(&primary, "sync_partial_ok"));
-            assert_eq!((full, partial), (3, 0), "{of_primary:?} {of_replica:?} {straight}");
+            assert_eq!(syncs(&primary), [3, 0], "{of_primary:?} {of_replica:?} {straight}");
         }
     }
+}
+
+/// Writes 1000 keys, and has redis-cli download `dump.rdb` with this option.
+fn populate_and_download(server: &Server, option: &str) -> TestDir {
+    let mut client = server.client();
+    (0..1000).for_each(|n| client.ok(&format!("SET key:{n} {n}")));
+    let (dir, mut command) = (TestDir::new(), Command::new("redis-cli"));
+    command.args(["-p", &server.port.to_string(), option]).arg(dir.file("dump.rdb"));
+    Outcome::of(&mut command).assert_code(0);
+    dir
 }
 
 #[test]
 fn a_tool_fetches_a_file_that_redis_loads() {
     let server = Server::start();
-    let mut client = server.client();
-    for n in 0..1000 {
-        assert_eq!(client.line(&format!("SET key:{n} {n}")), "+OK");
-    }
-    let dir = TestDir::new();
-    let port = server.port.to_string();
-    let file = dir.file("dump.rdb");
-    Outcome::of(Command::new("redis-cli").args(["-p", &port, "--rdb"]).arg(&file)).assert_code(0);
-    client.wait_for_info("connected_slaves", "0");
+    let dir = populate_and_download(&server, "--rdb");
+    server.client().wait_for_info("connected_slaves", "0");
     let redis = Server::of(Program::Redis, dir, &["--save", ""]);
     assert_eq!(redis.client().line("DBSIZE"), ":1000");
     assert_eq!(redis.client().line("GET key:77"), "77");
@@ -77,15 +76,8 @@ fn a_sync_that_filters_out_keys_gets_none() {
     for program in [Program::Holdfast, Program::Redis] {
         let server = program.start();
         let mut client = server.client();
-        for n in 0..1000 {
-            assert_eq!(client.line(&format!("SET key:{n} {n}")), "+OK");
-        }
-        let dir = TestDir::new();
-        let port = server.port.to_string();
-        let file = dir.file("dump.rdb");
-        Outcome::of(Command::new("redis-cli").args(["-p", &port, "--functions-rdb"]).arg(&file))
-            .assert_code(0);
-        let snapshot = std::fs::read(file).expect("a file");
+        let dir = populate_and_download(&server, "--functions-rdb");
+        let snapshot = std::fs::read(dir.file("dump.rdb")).expect("a file");
         assert!(snapshot.starts_with(b"REDIS0010"));
         assert!(!snapshot.windows(4).any(|window| window == b"key:"), "{program:?}");
         let redis = Server::of(Program::Redis, dir, &["--save", ""]);

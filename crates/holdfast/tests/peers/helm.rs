@@ -67,7 +67,7 @@ fn the_server_accepts_the_configuration_and_maxmemory_follows_the_limit() {
         let text = render(&format!("resources.limits.memory={limit},config=timeout 7"));
         let lines = text.lines().skip_while(|line| !line.contains("holdfast.conf: |")).skip(1);
         let is_portable = |line: &&str| {
-            !["dir ", "-port ", "-peers ", "-name "].iter().any(|it| line.contains(it))
+            !["dir ", "-port ", "-peers ", "-name "].iter().any(|name| line.contains(name))
         };
         let lines = lines.take_while(|line| line.starts_with("    ")).filter(is_portable);
         let server = ServerOptions::new(Program::Holdfast)

@@ -1,11 +1,10 @@
 //! COMMAND, compared with Redis.
 
-use testkit::{Program, Server};
+use testkit::Program;
 
 #[test]
 fn command_replies_match_redis() {
-    let ours = Server::start();
-    let theirs = Program::Redis.start();
+    let [ours, theirs] = [Program::Holdfast, Program::Redis].map(Program::start);
     for line in [
         "COMMAND INFO mset get rename copy nosuch",
         "COMMAND INFO object|encoding config|get config|nosuch",

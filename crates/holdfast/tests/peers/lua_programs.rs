@@ -15,7 +15,8 @@ const HARNESS: &str = include_str!("lua_programs/harness.lua");
 
 #[test]
 fn generated_programs_give_the_results_of_redis() {
-    let count = std::env::var("LUA_PROGRAMS").map_or(5000, |it| it.parse().expect("a number"));
+    let count =
+        std::env::var("LUA_PROGRAMS").map_or(5000, |count| count.parse().expect("a number"));
     let servers = [Program::Redis, Program::Holdfast].map(|program| start(program, &[]));
     let mut clients = servers.each_ref().map(|server| server.client());
     let (mut differences, mut completed) = (Vec::new(), 0);

@@ -57,7 +57,6 @@ mod scripts;
 mod sentinel;
 mod sentinel_clients;
 mod sentinel_process;
-mod shard;
 mod shard_change;
 mod shutdown_options;
 mod slot_migration;

@@ -1,6 +1,6 @@
 //! FAILOVER between Redis and Holdfast servers.
 
-use crate::replication::{PAIRS_AND_CONTROL, assert_equal, settle, under_writes};
+use crate::replication::{PAIRS_AND_CONTROL, assert_equal, settle, syncs, under_writes};
 use crate::support::replication::{count, linked, replicate_from, start};
 use testkit::{Program, Relay, Server, wait_until};
 
@@ -30,13 +30,10 @@ fn failover_swaps_roles_under_writes() {
             assert_eq!(role(&primary), "slave");
             assert_eq!(role(&replica), "master");
         });
-        under_writes(&replica, || {
-            replicate_from(&third, replica.port);
-        });
+        under_writes(&replica, || replicate_from(&third, replica.port));
         assert_equal(&primary, &replica);
         assert_equal(&third, &replica);
-        assert_eq!(count(&replica, "sync_full"), 0, "{of_primary:?} {of_replica:?}");
-        assert_eq!(count(&replica, "sync_partial_ok"), 2);
+        assert_eq!(syncs(&replica), [0, 2], "{of_primary:?} {of_replica:?}");
         // And back, to whichever replica catches up first.
         assert_eq!(replica.client().line("FAILOVER"), "+OK");
         over(&replica);
@@ -76,7 +73,7 @@ fn chained_replication_survives_disconnects_and_a_promotion_in_the_middle() {
         settle(&top);
         assert_equal(&middle, &top);
         assert_equal(&leaf, &top);
-        let before = [count(&middle, "sync_full"), count(&middle, "sync_partial_ok")];
+        let before = syncs(&middle);
         assert_eq!([count(&top, "sync_full"), before[0]], [1, 1], "{kinds}");
         assert_eq!(middle.client().line("REPLICAOF NO ONE"), "+OK");
         under_writes(&middle, || {
@@ -85,8 +82,7 @@ fn chained_replication_survives_disconnects_and_a_promotion_in_the_middle() {
         });
         assert_equal(&top, &middle);
         assert_equal(&leaf, &middle);
-        let after = [count(&middle, "sync_full"), count(&middle, "sync_partial_ok")];
-        assert_eq!(after, [before[0], before[1] + 2], "{kinds}");
+        assert_eq!(syncs(&middle), [before[0], before[1] + 2], "{kinds}");
     }
 }
 
@@ -112,7 +108,7 @@ const INVALID_ON_A_PRIMARY: &[&str] = &[
 
 #[test]
 fn errors_and_states_are_those_of_redis() {
-    let both = [Program::Redis, Program::Holdfast].map(|program| {
+    let [redis, ours] = [Program::Redis, Program::Holdfast].map(|program| {
         let (primary, replica) = (start(program, &QUIET), start(program, &QUIET));
         let mut said = Vec::new();
         let mut ask = |server: &Server, words: &str| {
@@ -135,9 +131,7 @@ fn errors_and_states_are_those_of_redis() {
             ask(&replica, words);
         }
         // A failover that cannot complete, because the replica is stopped.
-        let stopped = rustix::process::Signal::STOP;
-        let replica = replica;
-        replica.process.signal(stopped);
+        replica.process.signal(rustix::process::Signal::STOP);
         let port = replica.port;
         let mut client = primary.client();
         let mut query = |words: &str| {
@@ -158,13 +152,12 @@ fn errors_and_states_are_those_of_redis() {
         replica.process.signal(rustix::process::Signal::CONT);
         said
     });
-    let [redis, ours] = both;
     assert_eq!(ours, redis);
 }
 
 #[test]
 fn too_few_replicas_forbid_writes_as_with_redis() {
-    let both = [Program::Redis, Program::Holdfast].map(|program| {
+    let [redis, ours] = [Program::Redis, Program::Holdfast].map(|program| {
         let (primary, replica) = (start(program, &QUIET), start(program, &QUIET));
         let mut client = primary.client();
         let mut said = Vec::new();
@@ -191,6 +184,5 @@ fn too_few_replicas_forbid_writes_as_with_redis() {
         said.push((String::from("at the replica"), client.line("SET a 1")));
         said
     });
-    let [redis, ours] = both;
     assert_eq!(ours, redis);
 }

@@ -78,16 +78,14 @@ const REFUSED_OR_NOT: &[&str] = &[
 
 #[test]
 fn oom_errors_match_redis() {
-    let ours = Server::start();
-    let theirs = Program::Redis.start();
+    let [ours, theirs] = [Program::Holdfast, Program::Redis].map(Program::start);
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
     assert_same_replies(&mut ours, &mut theirs, REFUSED_OR_NOT);
 }
 
 #[test]
 fn memory_stats_and_info_have_the_fields_of_redis() {
-    let ours = Server::start();
-    let theirs = Program::Redis.start();
+    let [ours, theirs] = [Program::Holdfast, Program::Redis].map(Program::start);
     let names = |server: &Server, three: bool| {
         let mut client = server.client();
         if three {

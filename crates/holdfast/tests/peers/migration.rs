@@ -2,10 +2,10 @@
 
 mod data;
 
-use crate::shard::{add_replica, meet, node, wait_for_reply};
 use crate::support::aof::wait_for_rewrites;
 use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
 use crate::support::replication::{count, follow, linked, replicate_from, start, start_in};
+use crate::support::shard::{add_replica, meet, node, wait_for_reply};
 use data::{assert_same, write};
 use rustix::process::Signal;
 use std::process::Command;
@@ -13,7 +13,8 @@ use testkit::client::{items, show};
 use testkit::{Program, Server, ServerOptions, TestDir, until, wait_until};
 use wire::value::Value;
 
-const PEERS: [Program; 4] = [Program::Redis62, Program::Redis72, Program::Redis88, Program::Valkey];
+pub(crate) const PEERS: [Program; 4] =
+    [Program::Redis62, Program::Redis72, Program::Redis88, Program::Valkey];
 
 /// The peers that read RDB version 10.
 fn way_back() -> impl Iterator<Item = Program> {
@@ -61,7 +62,7 @@ fn the_workload_has_every_write_command_of_every_peer() {
         let mut commands = items(server.client().ask(&["COMMAND"]));
         while let Some(command) = commands.pop().map(items) {
             let name = show(&command[0]);
-            let is_exempt = elsewhere.iter().chain(&refused).any(|it| name.starts_with(it));
+            let is_exempt = elsewhere.iter().chain(&refused).any(|prefix| name.starts_with(prefix));
             let is_write = show(&command[2]).contains("+write");
             assert!(!is_write || is_exempt || used.contains(&name), "{peer:?}: {name}");
             commands.extend(command.get(9).cloned().into_iter().flat_map(items));
@@ -119,7 +120,7 @@ fn an_aof_of_every_peer_loads_with_and_without_an_rdb_preamble() {
         write(&theirs, "incremental");
         // The control is what the peer itself makes of the files.
         let [control, ours] =
-            [peer, Program::Holdfast].map(|it| start_on_files_of(&theirs, it, &aof));
+            [peer, Program::Holdfast].map(|program| start_on_files_of(&theirs, program, &aof));
         assert_same(&control, &ours);
         assert_eq!(ours.client().info("unexpected_error_replies"), "0", "{}", ours.dir.log());
     }
@@ -153,9 +154,11 @@ fn replicas_of_both_vendors_get_their_own_format_and_follow_field_expiries() {
         let mut client = ours.client();
         client.line("CONFIG SET repl-diskless-sync-delay 60 repl-diskless-sync-max-replicas 3");
         client.line("HSETEX h PXAT 4000000000123 FIELDS 2 kept 1 soon 2");
-        let replicas =
-            [Program::Valkey, Program::Redis88, Program::Holdfast].map(|it| start(it, &[]));
-        replicas.iter().for_each(|replica| follow(replica, ours.port));
+        let replicas = [Program::Valkey, Program::Redis88, Program::Holdfast]
+            .map(|program| start(program, &[]));
+        for replica in &replicas {
+            follow(replica, ours.port);
+        }
         client.wait_for_info("connected_slaves", "3");
         client.line("CONFIG SET repl-diskless-sync-delay 0");
         replicas.iter().for_each(linked);
@@ -175,8 +178,11 @@ fn replicas_of_both_vendors_get_their_own_format_and_follow_field_expiries() {
 #[test]
 fn a_restored_key_reaches_replicas_of_both_vendors_whatever_its_payload_version() {
     let ours = start(Program::Holdfast, &["--appendonly", "yes", "--appendfsync", "always"]);
-    let replicas = [Program::Valkey, Program::Redis88, Program::Holdfast].map(|it| start(it, &[]));
-    replicas.iter().for_each(|replica| follow(replica, ours.port));
+    let replicas =
+        [Program::Valkey, Program::Redis88, Program::Holdfast].map(|program| start(program, &[]));
+    for replica in &replicas {
+        follow(replica, ours.port);
+    }
     replicas.iter().for_each(linked);
     let valkey = start(Program::Valkey, &[]);
     write(&valkey, "");
@@ -238,8 +244,8 @@ fn fail_over(replica: &Server, primary: &Server) {
 #[test]
 fn holdfast_joins_a_cluster_of_every_peer_and_takes_over() {
     for peer in PEERS {
-        let [theirs, ours] =
-            [peer, Program::Holdfast].map(|it| ServerOptions::new(it).cluster_node(5000).start());
+        let [theirs, ours] = [peer, Program::Holdfast]
+            .map(|program| ServerOptions::new(program).cluster_node(5000).start());
         let (mut client, id) = (ours.client(), theirs.client().line("CLUSTER MYID"));
         let slots: Vec<String> = (0..16384).map(|slot| slot.to_string()).collect();
         theirs.client().line(&format!("CLUSTER ADDSLOTS {}", slots.join(" ")));
@@ -264,7 +270,8 @@ fn holdfast_joins_a_cluster_of_every_peer_and_takes_over() {
 #[test]
 fn a_cluster_primary_is_replaced_in_place_without_waiting_for_a_timeout() {
     let aof = ["--appendonly", "yes", "--repl-diskless-sync-delay", "0"];
-    let [old, second, third] = ["2 16383", "0 0", "1 1"].map(|it| node(Program::Redis72, it, &aof));
+    let [old, second, third] =
+        ["2 16383", "0 0", "1 1"].map(|slots| node(Program::Redis72, slots, &aof));
     let replica = add_replica(&old, Program::Redis72, &aof);
     let role = format!("slave {}", old.client().line("CLUSTER MYID"));
     meet(&second, &third);

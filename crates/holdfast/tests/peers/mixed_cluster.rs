@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use testkit::{
-    Outcome, Process, Program, Server, ServerOptions, holdfast_command, until, wait_until,
+    Outcome, Process, Program, Server, ServerOptions, cluster, holdfast_command, until, wait_until,
 };
 
 /// The `cluster-node-timeout` of tests in which a Redis replica must detect a failure.
@@ -29,16 +29,11 @@ impl Mixed {
 
     /// Three primaries and two replicas; `pairs` has each replica with its primary.
     fn of(programs: [Program; 5], pairs: [(usize, usize); 2], node_timeout_ms: u32) -> Self {
-        let nodes = programs.map(|it| ServerOptions::new(it).cluster_node(node_timeout_ms).start());
+        let nodes = programs
+            .map(|program| ServerOptions::new(program).cluster_node(node_timeout_ms).start());
         let ids = nodes.each_ref().map(|node| node.client().line("CLUSTER MYID"));
+        cluster::form(&nodes.each_ref(), 3).expect("a cluster");
         let mixed = Mixed { nodes, ids };
-        for (index, range) in ["0 5460", "5461 10922", "10923 16383"].iter().enumerate() {
-            assert_eq!(mixed.query(index, &format!("CLUSTER ADDSLOTSRANGE {range}")), "+OK");
-            mixed.query(index, &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1));
-        }
-        for node in &mixed.nodes[1..] {
-            mixed.query(0, &format!("CLUSTER MEET 127.0.0.1 {}", node.port));
-        }
         mixed.settle();
         for (replica, primary) in pairs {
             let line = format!("CLUSTER REPLICATE {}", mixed.ids[primary]);

@@ -1,7 +1,8 @@
 //! The fields that monitoring tools read by name, compared with Redis.
 
 use crate::applications::python;
-use crate::shard::{add_replica, node, wait_for_reply};
+use crate::support::replication::replica_of;
+use crate::support::shard::{add_replica, node, wait_for_reply};
 use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
@@ -29,7 +30,8 @@ fn fields(client: &mut Client, line: &str) -> Vec<(String, String)> {
 fn info_has_every_field_of_redis() {
     for mode in ["no", "yes"] {
         let arguments = ["--save", "", "--cluster-enabled", mode];
-        let servers = [Program::Holdfast, Program::Redis].map(|it| it.start_with(&arguments));
+        let servers =
+            [Program::Holdfast, Program::Redis].map(|program| program.start_with(&arguments));
         let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
         for line in ["INFO", "INFO everything", "INFO modules stats", "CLUSTER INFO"] {
             let shown = fields(&mut ours, line);
@@ -66,7 +68,7 @@ fn monitored_fields_have_correct_values() {
     assert_eq!(client.number("total_reads_processed"), before + 2);
 
     client.call(&["SET", "big", &"x".repeat(100_000)]);
-    let replica = Server::with(&["--replicaof", "127.0.0.1", &primary.port.to_string()]);
+    let replica = replica_of(&primary, &[]);
     let mut other = replica.client();
     other.repeat_until("STRLEN big", ":100000");
     client.call(&["SET", "big2", &"y".repeat(200_000)]);
@@ -93,10 +95,10 @@ fn names(server: &Server, line: &str) -> Vec<String> {
     match client.ask(&line.split(' ').collect::<Vec<_>>()) {
         Value::Array(items) => items.iter().step_by(2).map(show).collect(),
         _ if line.starts_with("INFO") => {
-            fields(&mut client, line).into_iter().map(|it| it.1).collect()
+            fields(&mut client, line).into_iter().map(|field| field.1).collect()
         }
         text => {
-            show(&text).split(' ').filter_map(|it| Some(it.split_once('=')?.0.into())).collect()
+            show(&text).split(' ').filter_map(|word| Some(word.split_once('=')?.0.into())).collect()
         }
     }
 }
@@ -110,7 +112,9 @@ fn every_field_that_both_redis_8_and_valkey_have_is_reported() {
         assert!(missing.len() > 20, "{line}: {missing:?}");
         // Both list a built-in module, and the other field breaks older clients.
         let omitted = ["module", "db.dict.rehashing.count"];
-        missing.retain(|it| valkey.contains(it) && !ours.contains(it) && !omitted.contains(&&**it));
+        missing.retain(|name| {
+            valkey.contains(name) && !ours.contains(name) && !omitted.contains(&&**name)
+        });
         assert_eq!(missing, [""; 0], "{line}");
     }
     for server in servers {
@@ -182,7 +186,7 @@ fn log_lines_have_valkeys_formats() {
                 let script = "redis.log(redis.LOG_WARNING, ARGV[1])";
                 client.call(&["EVAL", script, "0", &format!("{marker} \"a\"=\té")]);
                 let find =
-                    |log: String| log.lines().find(|it| it.contains(&marker)).map(String::from);
+                    |log: String| log.lines().find(|line| line.contains(&marker)).map(String::from);
                 let line = until("it is logged", || find(server.dir.log()));
                 assert_eq!(line.contains("+05:30"), time == "iso8601", "{line}");
                 // Valkey's Lua engine is a module, whose name precedes its messages.

@@ -1,10 +1,9 @@
 //! Configuration files of Redis 6.2 to 8.8 and Valkey 9.1, and the effects of their newer values.
 
+use crate::migration::PEERS;
 use std::fs;
 use testkit::client::{Client, show};
 use testkit::{Program, Server, ServerOptions, ports};
-
-const PEERS: [Program; 4] = [Program::Redis62, Program::Redis72, Program::Redis88, Program::Valkey];
 
 /// Has the peer rewrite its file, replaces it with Holdfast, and returns a client.
 fn replace(server: &mut Server, rewrite: &str, password: bool) -> Client {
@@ -27,7 +26,9 @@ fn files_that_the_peers_rewrote_start_in_every_role() {
     let absent = ports::reserve();
     let replica = format!("replicaof 127.0.0.1 {absent}\nmasterauth other");
     let monitor = format!("sentinel monitor db 127.0.0.1 {absent} 2");
-    for (program, password) in PEERS.into_iter().flat_map(|it| [(it, false), (it, true)]) {
+    for (program, password) in
+        PEERS.into_iter().flat_map(|program| [(program, false), (program, true)])
+    {
         let login = if password { "requirepass secret" } else { "" };
         for (role, field, value) in [
             ("", "role", "master"),
@@ -55,7 +56,8 @@ fn the_files_that_redis_ships_start() {
         let read = |name: &str, port: u16| {
             let text = fs::read_to_string(etc.join(name)).expect("a shipped file");
             let local = ["port ", "bind ", "dir ", "pidfile ", "logfile ", "daemonize "];
-            let lines = text.lines().filter(|line| !local.iter().any(|it| line.starts_with(it)));
+            let lines =
+                text.lines().filter(|line| !local.iter().any(|name| line.starts_with(name)));
             lines.collect::<Vec<_>>().join("\n").replace(" 6379 ", &format!(" {port} "))
         };
         let server = ServerOptions::new(Program::Holdfast).config(&read("redis.conf", 0)).start();

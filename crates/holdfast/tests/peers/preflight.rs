@@ -1,5 +1,6 @@
 //! `holdfast preflight` against real Redis and Valkey servers.
 
+use crate::migration::PEERS;
 use crate::support::dashboard::local;
 use serde_json::{Value, json};
 use std::process::Command;
@@ -34,7 +35,8 @@ fn report(server: &Server, options: &[&str], verdict: &str) -> Value {
 
 /// The findings of a section as `check subject`, sorted.
 fn subjects(report: &Value, section: &str) -> Vec<String> {
-    let name = |it: &Value| format!("{} {}", it["check"], it["subject"]).replace('"', "");
+    let name =
+        |finding: &Value| format!("{} {}", finding["check"], finding["subject"]).replace('"', "");
     let mut names: Vec<String> = report[section].as_array().unwrap().iter().map(name).collect();
     names.sort();
     names
@@ -42,7 +44,8 @@ fn subjects(report: &Value, section: &str) -> Vec<String> {
 
 #[track_caller]
 fn finding<'r>(report: &'r Value, section: &str, subject: &str) -> &'r Value {
-    let found = report[section].as_array().unwrap().iter().find(|it| it["subject"] == subject);
+    let found =
+        report[section].as_array().unwrap().iter().find(|finding| finding["subject"] == subject);
     found.unwrap_or_else(|| panic!("no {subject} in {section}: {report:#}"))
 }
 
@@ -76,7 +79,8 @@ fn is_ready_and_unchanged(program: Program) {
     fill(&mut client, 1200);
     execute(&mut client, &["SELECT 9", "RPUSH l x", "SADD s x", "ZADD z 1 x", "HSET h f x"]);
     execute(&mut client, &["XADD x * f x", "PFADD p x", "GEOADD g 1 1 x", "SETBIT b 1 1"]);
-    let state = |it: &mut Client| (it.info("rdb_changes_since_last_save"), other_commands(it));
+    let state =
+        |client: &mut Client| (client.info("rdb_changes_since_last_save"), other_commands(client));
     let before = state(&mut client);
     assert!(before.1.iter().any(|line| line.starts_with("set:calls=1200,")), "{before:?}");
     let first = report(&server, &[], "ready");
@@ -88,23 +92,8 @@ fn is_ready_and_unchanged(program: Program) {
 }
 
 #[test]
-fn a_default_redis_6_2_is_ready_and_unchanged() {
-    is_ready_and_unchanged(Program::Redis62);
-}
-
-#[test]
-fn a_default_redis_7_2_is_ready_and_unchanged() {
-    is_ready_and_unchanged(Program::Redis72);
-}
-
-#[test]
-fn a_default_redis_8_8_is_ready_and_unchanged() {
-    is_ready_and_unchanged(Program::Redis88);
-}
-
-#[test]
-fn a_default_valkey_is_ready_and_unchanged() {
-    is_ready_and_unchanged(Program::Valkey);
+fn each_peer_is_ready_and_unchanged_with_its_defaults() {
+    PEERS.into_iter().for_each(is_ready_and_unchanged);
 }
 
 #[test]

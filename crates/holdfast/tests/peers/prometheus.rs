@@ -2,13 +2,14 @@
 
 use crate::support::dashboard::local;
 use crate::support::metrics::{Monitored, get};
+use crate::support::sentinel::monitor;
 use anyhow::ensure;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use testkit::{
-    Process, Program, Server, ServerOptions, TIMEOUT, TestDir, holdfast, ports, retry,
+    Process, Program, Server, ServerOptions, TIMEOUT, TestDir, holdfast, lossless, ports, retry,
     run_with_input, tree,
 };
 
@@ -49,10 +50,9 @@ fn processes() -> [Monitored; 5] {
     let port = primary.server.port;
     let replica = Monitored::with(&["--replicaof", "127.0.0.1", &port.to_string()]);
     let node = Monitored::start(ServerOptions::new(Program::Holdfast).cluster_node(15_000));
-    let sentinel = Monitored::sentinel(&primary.server, 1);
-    let witnesses = [&primary, &replica, &sentinel].map(|it| local(it.server.port)).join(" ");
-    let enable = ["CONFIG", "SET", "lossless-witnesses", &witnesses, "lossless", "yes"];
-    assert_eq!(primary.server.client().call(&enable), "+OK");
+    let sentinel = Monitored::start(monitor(&primary.server, 1, ""));
+    let witnesses = [&primary.server, &replica.server, &sentinel.server];
+    lossless::enable(&primary.server, witnesses).expect("lossless mode");
     let proxy = Monitored::run(|arguments| {
         Server::run(TestDir::new(), |dir, own| {
             let servers = format!("redis: true\n  servers:\n   - 127.0.0.1:{port}:1");
@@ -81,7 +81,7 @@ fn tools(source: &Server, standby: &Server, dir: &TestDir) -> [(Process, u16); 2
 
 fn start_prometheus(targets: &[u16]) -> Server {
     let (dir, port) = (TestDir::new(), ports::reserve());
-    let targets: Vec<_> = targets.iter().map(|it| local(*it)).collect();
+    let targets: Vec<_> = targets.iter().map(|port| local(*port)).collect();
     let job = format!("{{job_name: holdfast, static_configs: [{{targets: {targets:?}}}]}}");
     let text = format!("global: {{scrape_interval: 1s}}\nscrape_configs: [{job}]\n");
     fs::write(dir.file("prometheus.yml"), text).expect("a file");
@@ -98,8 +98,11 @@ fn prometheus_scrapes_every_metric_that_the_rules_and_dashboards_use() {
     let processes = processes();
     let (standby, dir) = (Server::with(&["--standby", "yes"]), TestDir::new());
     let tools = tools(&processes[0].server, &standby, &dir);
-    let targets: Vec<u16> =
-        processes.iter().map(|it| it.port).chain(tools.iter().map(|it| it.1)).collect();
+    let targets: Vec<u16> = processes
+        .iter()
+        .map(|process| process.port)
+        .chain(tools.iter().map(|tool| tool.1))
+        .collect();
     let prometheus = start_prometheus(&targets);
     let text = alert_rules() + DASHBOARD_METRICS;
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
@@ -111,7 +114,7 @@ fn prometheus_scrapes_every_metric_that_the_rules_and_dashboards_use() {
         ensure!(up.contains(&format!(",\"{}\"]", targets.len())), "{}", query("/api/v1/targets"));
         let names = query("/api/v1/label/__name__/values");
         let missing: Vec<_> =
-            used.iter().filter(|it| !names.contains(&format!("\"{it}\""))).collect();
+            used.iter().filter(|name| !names.contains(&format!("\"{name}\""))).collect();
         ensure!(missing.is_empty(), "not exported: {missing:?}");
         Ok(())
     });

@@ -5,7 +5,8 @@ use testkit::client::{Client, assert_same_replies, items, show};
 use testkit::{Program, Server, ServerOptions};
 
 fn both(arguments: &[&str]) -> [Server; 2] {
-    [Program::Holdfast, Program::Redis88].map(|it| ServerOptions::new(it).args(arguments).start())
+    [Program::Holdfast, Program::Redis88]
+        .map(|program| ServerOptions::new(program).args(arguments).start())
 }
 
 fn notifications(server: &Server, lines: &[&str], last: &str) -> Vec<String> {
@@ -57,9 +58,9 @@ fn hotkeys_finds_the_same_keys() {
                  START METRICS 1 CPU SAMPLE;GET;STOP;START METRICS 2 CPU NET COUNT 2;\
                  START METRICS 1 CPU;RESET";
     let commands =
-        |text: &str| text.split(';').map(|it| format!("HOTKEYS {it}")).collect::<Vec<_>>();
+        |text: &str| text.split(';').map(|words| format!("HOTKEYS {words}")).collect::<Vec<_>>();
     assert_same_replies(&mut ours.0, &mut theirs.0, commands(start));
-    let writes = (0..3000).flat_map(|it| [format!("SET cold:{it} v"), format!("RPUSH hot {it}")]);
+    let writes = (0..3000).flat_map(|n| [format!("SET cold:{n} v"), format!("RPUSH hot {n}")]);
     let lines: Vec<String> = writes.chain(vec!["SORT hot".into(); 100]).collect();
     let [first, second] = [&mut ours.0, &mut theirs.0].map(|client| {
         lines.chunks(100).for_each(|some| drop(client.lines(some)));

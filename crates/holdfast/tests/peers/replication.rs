@@ -1,6 +1,6 @@
 //! Replication between real processes: Holdfast with Holdfast, and in both directions with Redis.
 
-use crate::support::replication::{Stop, count, follow, linked, replicate_from, start};
+use crate::support::replication::{Stop, count, follow, linked, replica_of, replicate_from, start};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
@@ -105,7 +105,7 @@ pub(crate) fn settle(primary: &Server) {
     for db in 0..3 {
         assert_eq!(client.line(&format!("SELECT {db}")), "+OK");
         wait_until("short-lived keys are gone", || {
-            client.lines(&reads).iter().all(|it| it == "(null)")
+            client.lines(&reads).iter().all(|reply| reply == "(null)")
         });
     }
 }
@@ -115,9 +115,7 @@ fn full_and_partial_syncs_under_writes() {
     for (of_primary, of_replica) in PAIRS {
         let (primary, replica) = (start(of_primary, &[]), start(of_replica, &[]));
         let relay = Relay::to(primary.port).expect("a relay");
-        under_writes(&primary, || {
-            replicate_from(&replica, relay.port);
-        });
+        under_writes(&primary, || replicate_from(&replica, relay.port));
         assert_equal(&replica, &primary);
         assert_eq!(count(&primary, "sync_full"), 1, "{of_primary:?} {of_replica:?}");
         for cut in 1..4 {
@@ -139,9 +137,7 @@ fn the_other_rdb_framing_is_read_with_the_replication_stream_after_it() {
     let (primary, replica) = (start(Program::Redis, &arguments), start(Program::Holdfast, &[]));
     let writes = (0..50_000).map(|n| format!("SET k:{n} {}", "v".repeat(100)));
     primary.client().lines(&Vec::from_iter(writes));
-    under_writes(&primary, || {
-        replicate_from(&replica, primary.port);
-    });
+    under_writes(&primary, || replicate_from(&replica, primary.port));
     assert_equal(&replica, &primary);
     assert_eq!(count(&primary, "sync_full"), 1);
 }
@@ -205,8 +201,7 @@ fn a_promoted_redis_or_holdfast_replica_accepts_a_partial_resync() {
         });
         assert_equal(&second, &first);
         assert_equal(&primary, &first);
-        assert_eq!(count(&first, "sync_partial_ok"), 2, "{of_primary:?} {of_replica:?}");
-        assert_eq!(count(&first, "sync_full"), 0);
+        assert_eq!(syncs(&first), [0, 2], "{of_primary:?} {of_replica:?}");
     }
 }
 
@@ -279,8 +274,7 @@ fn an_unavailable_address_does_not_break_replication() {
 fn a_paused_replica_applies_nothing() {
     for theirs in [Program::Holdfast, Program::Redis] {
         let primary = theirs.start();
-        let port = primary.port.to_string();
-        let replica = Server::with(&["--replicaof", "127.0.0.1", &port]);
+        let replica = replica_of(&primary, &[]);
         let (mut writer, mut client) = (primary.client(), replica.client());
         client.wait_for_info("master_link_status", "up");
         writer.line("SET a 1");
@@ -313,4 +307,9 @@ fn a_snapshot_of_more_databases_is_refused_and_nothing_lost() {
     assert_eq!(client.line("GET mine"), "1");
     assert_eq!(client.line("REPLICAOF NO ONE"), "+OK");
     assert_eq!(client.line("PING"), "+PONG");
+}
+
+/// How many full and partial syncs a server has served.
+pub(crate) fn syncs(server: &Server) -> [u64; 2] {
+    ["sync_full", "sync_partial_ok"].map(|field| count(server, field))
 }

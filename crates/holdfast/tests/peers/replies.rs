@@ -17,7 +17,8 @@ fn time_passes_between_the_commands_of_a_pipeline() {
         let [_, time, _, value, _] = lines.map(|_| client.rest_or_reply());
         assert_eq!(value, "(null)", "{program:?}");
         let seconds = time.trim_matches(['[', ']']).split_once(' ').expect("two numbers");
-        let [whole, micros] = [seconds.0, seconds.1].map(|it| it.parse::<i64>().expect("digits"));
+        let [whole, micros] =
+            [seconds.0, seconds.1].map(|part| part.parse::<i64>().expect("digits"));
         let lifetime = client.integer("PEXPIRETIME y") - (whole * 1000 + micros / 1000);
         assert!(lifetime >= 10_290, "{program:?}: {lifetime} ms");
     }

@@ -1,6 +1,6 @@
 //! Partial resyncs after a restart from an RDB file, with Redis or Holdfast at either end.
 
-use crate::replication::{PAIRS, PAIRS_AND_CONTROL, assert_equal, settle, under_writes};
+use crate::replication::{PAIRS, PAIRS_AND_CONTROL, assert_equal, settle, syncs, under_writes};
 use crate::support::replication::{count, linked, replicate_from, start_in};
 use rustix::process::Signal;
 use testkit::{Program, Server, TestDir, wait_until};
@@ -23,9 +23,7 @@ fn a_replica_resyncs_partially_from_its_rdb() {
     for (of_primary, of_replica) in PAIRS_AND_CONTROL {
         let primary = saving(of_primary, TestDir::new(), &[]);
         let replica = saving(of_replica, TestDir::new(), &[]);
-        under_writes(&primary, || {
-            replicate_from(&replica, primary.port);
-        });
+        under_writes(&primary, || replicate_from(&replica, primary.port));
         let to = primary.port.to_string();
         let mut dir = end(replica);
         for round in 1..3 {
@@ -33,8 +31,7 @@ fn a_replica_resyncs_partially_from_its_rdb() {
             let replica = saving(of_replica, dir, &["--replicaof", "127.0.0.1", &to]);
             under_writes(&primary, || linked(&replica));
             assert_equal(&replica, &primary);
-            assert_eq!(count(&primary, "sync_full"), 1, "{of_primary:?} {of_replica:?}");
-            assert_eq!(count(&primary, "sync_partial_ok"), round);
+            assert_eq!(syncs(&primary), [1, round], "{of_primary:?} {of_replica:?}");
             dir = end(replica);
         }
     }
@@ -54,12 +51,9 @@ fn a_cleanly_restarted_primary_accepts_a_partial_resync() {
         let primary = saving(of_primary, at, &[]);
         assert_eq!(primary.client().info("master_replid2"), old);
         assert_ne!(primary.client().info("master_replid"), old);
-        under_writes(&primary, || {
-            replicate_from(&replica, primary.port);
-        });
+        under_writes(&primary, || replicate_from(&replica, primary.port));
         assert_equal(&replica, &primary);
-        assert_eq!(count(&primary, "sync_full"), 0, "{of_primary:?} {of_replica:?}");
-        assert_eq!(count(&primary, "sync_partial_ok"), 1);
+        assert_eq!(syncs(&primary), [0, 1], "{of_primary:?} {of_replica:?}");
     }
 }
 
@@ -76,16 +70,14 @@ fn redis_and_holdfast_resync_partially_from_each_others_rdb() {
         let replica = saving(after, end(replica), &["--replicaof", "127.0.0.1", &to]);
         linked(&replica);
         assert_equal(&replica, &primary);
-        assert_eq!(count(&primary, "sync_full"), 1);
-        assert_eq!(count(&primary, "sync_partial_ok"), 1);
+        assert_eq!(syncs(&primary), [1, 1]);
         // The primary's own file, likewise.
         settle(&primary);
         assert_equal(&replica, &primary);
         let primary = saving(Program::Holdfast, end(primary), &[]);
         replicate_from(&replica, primary.port);
         assert_equal(&replica, &primary);
-        assert_eq!(count(&primary, "sync_full"), 0);
-        assert_eq!(count(&primary, "sync_partial_ok"), 1);
+        assert_eq!(syncs(&primary), [0, 1]);
     }
 }
 
@@ -103,8 +95,7 @@ fn a_killed_primary_claims_no_offset_beyond_its_rdb() {
         let primary = saving(of_primary, dir, &[]);
         replicate_from(&replica, primary.port);
         assert_equal(&replica, &primary);
-        assert_eq!(count(&primary, "sync_full"), 1, "{of_primary:?} {of_replica:?}");
-        assert_eq!(count(&primary, "sync_partial_ok"), 0);
+        assert_eq!(syncs(&primary), [1, 0], "{of_primary:?} {of_replica:?}");
     }
 }
 
@@ -134,8 +125,7 @@ fn the_middle_of_a_replication_chain_restarts() {
         assert_equal(&middle, &top);
         assert_equal(&leaf, &middle);
         assert_eq!(count(&top, "sync_full"), 1, "{of_ends:?} {of_middle:?}");
-        assert_eq!(count(&middle, "sync_full"), 0, "{of_ends:?} {of_middle:?}");
-        assert_eq!(count(&middle, "sync_partial_ok"), 1);
+        assert_eq!(syncs(&middle), [0, 1], "{of_ends:?} {of_middle:?}");
     }
 }
 
@@ -153,8 +143,7 @@ fn the_primary_of_a_replication_chain_restarts() {
         });
         assert_equal(&middle, &top);
         assert_equal(&leaf, &top);
-        assert_eq!(count(&top, "sync_full"), 0, "{of_ends:?} {of_middle:?}");
-        assert_eq!(count(&top, "sync_partial_ok"), 1);
+        assert_eq!(syncs(&top), [0, 1], "{of_ends:?} {of_middle:?}");
         assert_eq!(count(&middle, "sync_full"), 1, "{of_ends:?} {of_middle:?}");
     }
 }

@@ -1,9 +1,9 @@
 //! Script errors and scripts in transactions, compared with Redis.
 
-use crate::support::scripts::{cluster, eval};
+use crate::support::scripts::eval;
 use std::collections::BTreeSet;
-use testkit::Program;
 use testkit::client::Client;
+use testkit::{Program, Server};
 
 const BOTH: [Program; 2] = [Program::Redis, Program::Holdfast];
 
@@ -56,8 +56,7 @@ fn a_script_that_a_replica_rejects_is_not_queued() {
         let mut client = replica.client();
         let [writes, reads] = ["#!lua\nreturn 2", "#!lua flags=no-writes\nreturn 2"];
         let names = [writes, reads].map(|text| client.call(&["SCRIPT", "LOAD", text]));
-        let follow = format!("REPLICAOF 127.0.0.1 {}", primary.port);
-        assert_eq!(client.line(&follow), "+OK");
+        client.ok(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
         client.wait_for_info("master_link_status", "up");
         let calls: [&[&str]; 10] = [
             &["EVAL", writes, "0"],
@@ -86,4 +85,13 @@ fn a_script_with_keys_of_several_slots_is_not_queued() {
     };
     let [redis, ours] = BOTH.map(answered);
     assert_eq!(ours, redis);
+}
+
+/// A cluster of one.
+fn cluster(program: Program) -> (Server, Client) {
+    let server = program.start_with(&["--cluster-enabled", "yes", "--save", ""]);
+    let mut client = server.client();
+    assert_eq!(client.line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
+    client.repeat_until("SET ready 1", "+OK");
+    (server, client)
 }

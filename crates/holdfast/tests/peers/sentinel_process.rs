@@ -1,5 +1,6 @@
 //! A Sentinel as a process: its scripts, its file descriptors and its name server.
 
+use crate::support::sentinel::monitor;
 use crate::support::sentinel_process::{script_output, start_with_script};
 use std::fs;
 use std::process::Command;
@@ -88,11 +89,8 @@ fn pair_with_sentinel(program: Program, primary_options: &[&str]) -> [Server; 3]
     let upstream = ["--masterauth", "secret", "--replicaof", "127.0.0.1", &port];
     let replica = program.start_with(&[&options[..], &upstream].concat());
     wait_until("it is linked", || login(&replica).info("master_link_status") == "up");
-    let config = format!(
-        "sentinel monitor db 127.0.0.1 {port} 1\nsentinel auth-pass db secret\n\
-         sentinel down-after-milliseconds db 600000\n"
-    );
-    let sentinel = ServerOptions::new(Program::Holdfast).sentinel(&config).start();
+    let more = "sentinel auth-pass db secret\nsentinel down-after-milliseconds db 600000";
+    let sentinel = monitor(&primary, 1, more).start();
     assert_eq!(sentinel.client().line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");
     wait_until("the replica is known", || {
         sentinel.client().line("SENTINEL REPLICAS db").contains("link-status ok")

@@ -1,6 +1,6 @@
 //! A replica that has moved to another shard.
 
-use crate::shard::{add_replica, meet, node, wait_for_reply};
+use crate::support::shard::{add_replica, meet, node, wait_for_reply};
 use testkit::Program;
 
 /// Its replication offset is the higher one, but belongs to the data of its former shard.
@@ -8,8 +8,8 @@ use testkit::Program;
 fn a_replica_that_has_not_synced_with_its_new_shard_is_not_elected() {
     for validity_factor in ["0", "10"] {
         let arguments = ["--cluster-replica-validity-factor", validity_factor];
-        let [mut primary, former, third] =
-            ["0 9999", "10000 12999", "13000 16383"].map(|it| node(Program::Holdfast, it, &[]));
+        let [mut primary, former, third] = ["0 9999", "10000 12999", "13000 16383"]
+            .map(|slots| node(Program::Holdfast, slots, &[]));
         let replica = add_replica(&primary, Program::Holdfast, &arguments);
         let moved = add_replica(&former, Program::Holdfast, &arguments);
         let servers = [&primary, &former, &third, &replica, &moved];

@@ -1,6 +1,6 @@
 //! SHUTDOWN SAFE and FAILOVER, with Valkey as the control.
 
-use crate::shard::{add_replica, meet, node, wait_for_reply};
+use crate::support::shard::{add_replica, meet, node, wait_for_reply};
 use rustix::process::Signal;
 use testkit::{Program, Server, TestDir};
 

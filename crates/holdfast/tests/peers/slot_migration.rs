@@ -20,33 +20,25 @@ impl Pair {
     }
 
     /// `redis-cli --cluster` with the first node; what it printed, and whether it succeeded.
-    fn tool(&self, words: &[&str]) -> (bool, String) {
+    fn tool(&self, subcommand: &str, options: &str) -> (bool, String) {
         let mut command = Command::new("redis-cli");
-        command.args(["--cluster", words[0], &format!("127.0.0.1:{}", self.ports[0])]);
+        command.args(["--cluster", subcommand, &format!("127.0.0.1:{}", self.ports[0])]);
+        command.args(options.split_whitespace());
         // A migration that stalls at every slot runs into the general timeout.
-        let output = Process::capture(command.args(&words[1..]).stdin(Stdio::null())).output();
+        let output = Process::capture(command.stdin(Stdio::null())).output();
         (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     fn reshard(&self, from: usize, to: usize, slots: u32) {
         let (from, to) = (&self.names[from], &self.names[to]);
-        let slots = slots.to_string();
-        let words = [
-            "--cluster-from",
-            from,
-            "--cluster-to",
-            to,
-            "--cluster-slots",
-            &slots,
-            "--cluster-yes",
-        ];
-        let (done, printed) = self.tool(&[&["reshard"], &words[..]].concat());
+        let line = format!("--cluster-from {from} --cluster-to {to} --cluster-slots {slots}");
+        let (done, printed) = self.tool("reshard", &format!("{line} --cluster-yes"));
         assert!(done, "{printed}");
     }
 
     fn check(&self) {
-        wait_until("the nodes agree", || self.tool(&["check"]).0);
-        let (_, printed) = self.tool(&["check"]);
+        wait_until("the nodes agree", || self.tool("check", "").0);
+        let (_, printed) = self.tool("check", "");
         assert!(printed.contains("[OK] All nodes agree about slots configuration."), "{printed}");
         assert!(printed.contains("[OK] All 16384 slots covered."), "{printed}");
         assert!(!printed.contains("WARNING"), "{printed}");
@@ -68,10 +60,10 @@ impl Follower {
     }
 
     fn call(&mut self, words: &str) -> String {
-        let mut asking = None;
+        let mut asking: Option<usize> = None;
         for _ in 0..32 {
-            if asking.is_some() {
-                assert_eq!(self.nodes[asking.unwrap_or(0)].1.line("ASKING"), "+OK");
+            if let Some(index) = asking {
+                self.nodes[index].1.ok("ASKING");
             }
             let at = asking.take().unwrap_or(self.at);
             let reply = self.nodes[at].1.line(words);
@@ -196,9 +188,9 @@ fn cluster_fix_repairs_an_open_slot() {
         pair.query(1, &format!("CLUSTER SETSLOT 5061 IMPORTING {from}"));
         pair.query(0, &format!("CLUSTER SETSLOT 5061 MIGRATING {to}"));
         assert_eq!(pair.query(0, &format!("MIGRATE 127.0.0.1 {port} bar 0 5000")), "+OK");
-        let (_, printed) = pair.tool(&["check"]);
+        let (_, printed) = pair.tool("check", "");
         assert!(printed.contains("The following slots are open: 5061"), "{printed}");
-        let (_, printed) = pair.tool(&["fix"]);
+        let (_, printed) = pair.tool("fix", "");
         assert!(printed.contains("Moving slot 5061"), "{printed}");
         pair.check();
         let mut follower = Follower::new(pair.ports);
@@ -332,18 +324,16 @@ fn replies_are_those_of_redis() {
     let answers = programs.map(|programs| {
         let pair = Pair::start(programs);
         let mut clients = pair.ports.map(Client::connect);
+        let argument = |word: &str| match word {
+            "A" => pair.names[0].clone(),
+            "B" => pair.names[1].clone(),
+            "PA" => pair.ports[0].to_string(),
+            "PB" => pair.ports[1].to_string(),
+            "-" => String::new(),
+            word => word.to_owned(),
+        };
         let said = SAID.lines().filter(|line| !line.is_empty()).map(|line| {
-            let words: Vec<String> = line[2..]
-                .split(' ')
-                .map(|word| match word {
-                    "A" => pair.names[0].clone(),
-                    "B" => pair.names[1].clone(),
-                    "PA" => pair.ports[0].to_string(),
-                    "PB" => pair.ports[1].to_string(),
-                    "-" => String::new(),
-                    word => word.to_owned(),
-                })
-                .collect();
+            let words: Vec<String> = line[2..].split(' ').map(argument).collect();
             let at = usize::from(line.starts_with('1'));
             let mut reply = clients[at].call(&words);
             for (index, port) in pair.ports.iter().enumerate() {
@@ -376,10 +366,7 @@ fn open_slots_survive_a_restart() {
         assert_eq!(client.line(&format!("CLUSTER SETSLOT 7 IMPORTING {id}")), "+OK");
         let open = format!("1-2 [2->-{id}] [7-<-{id}]");
         let file = server.dir.file("nodes.conf");
-        until("it is saved", || {
-            let text = std::fs::read_to_string(&file).ok()?;
-            text.contains(&open).then_some(())
-        });
+        until("it is saved", || std::fs::read_to_string(&file).ok()?.find(&open));
         let (_, dir) = server.stop(rustix::process::Signal::KILL);
         let server = Server::of(programs[1], dir, &arguments);
         let mut client = server.client();

@@ -30,7 +30,7 @@ fn state(server: &Server) -> [String; 2] {
 fn streams_replicate_between_redis_and_holdfast() {
     for programs in BOTH_WAYS {
         let [primary, replica] =
-            programs.map(|it| it.start_with(&["--repl-diskless-sync-delay", "0"]));
+            programs.map(|program| program.start_with(&["--repl-diskless-sync-delay", "0"]));
         let mut client = primary.client();
         work(&mut client);
         replica.client().line(&format!("REPLICAOF 127.0.0.1 {}", primary.port));

@@ -21,7 +21,8 @@ fn replicate(primary: &Server, replica: &Server, key: &str) {
 fn each_peer_replicates_in_both_directions() {
     for peer in PEERS {
         for programs in [[peer, Program::Holdfast], [Program::Holdfast, peer]] {
-            let [primary, replica] = programs.map(|it| options(it).no_sync_delay().start());
+            let [primary, replica] =
+                programs.map(|program| options(program).no_sync_delay().start());
             primary.client().line("SETRANGE large 3000000 x");
             follow(&replica, primary.port);
             replicate(&primary, &replica, "a");
@@ -69,8 +70,8 @@ fn a_mixed_cluster_redirects_migrates_and_fails_over() {
 
 #[test]
 fn a_mixed_quorum_fails_over() {
-    let [mut primary, replica] =
-        [Program::Redis72, Program::Holdfast].map(|it| options(it).no_sync_delay().start());
+    let [mut primary, replica] = [Program::Redis72, Program::Holdfast]
+        .map(|program| options(program).no_sync_delay().start());
     follow(&replica, primary.port);
     replicate(&primary, &replica, "a");
     let config = format!(
@@ -79,8 +80,9 @@ fn a_mixed_quorum_fails_over() {
         primary.port
     );
     let programs = [Program::Holdfast, Program::Redis88, Program::Valkey];
-    let mut sentinels =
-        programs.map(|it| options(it).sentinel(&config).start()).map(|it| (it.client(), it));
+    let mut sentinels = programs
+        .map(|program| options(program).sentinel(&config).start())
+        .map(|sentinel| (sentinel.client(), sentinel));
     for (client, _) in &mut sentinels {
         wait_until_ready(client, 1, 2);
     }

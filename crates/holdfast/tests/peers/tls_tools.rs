@@ -51,11 +51,8 @@ fn cli_and_bench_work_with_each_protocol_version() {
         succeed("bench", &format!("-p {port} -q -c 2 -n 4 -d 5000000 -t set,get"));
         let dump = server.dir.path("copy.rdb").display().to_string();
         succeed("cli", &format!("-p {port} --rdb {dump}"));
-        assert!(std::fs::read(dump).unwrap().starts_with(if protocol == "TLSv1.2" {
-            b"REDIS"
-        } else {
-            b"VALKE"
-        }));
+        let magic = if protocol == "TLSv1.2" { b"REDIS" } else { b"VALKE" };
+        assert!(std::fs::read(dump).unwrap().starts_with(magic));
     }
 }
 

@@ -89,8 +89,7 @@ fn play(server: &Server, script: &str) -> Vec<String> {
 
 #[test]
 fn transactions_match_redis() {
-    let ours = Server::start();
-    let theirs = Program::Redis.start();
+    let [ours, theirs] = [Program::Holdfast, Program::Redis].map(Program::start);
     // The port is in an answer that is compared.
     let same = |text: &str, port: u16| text.replace(&port.to_string(), "PORT");
     for script in SAME {

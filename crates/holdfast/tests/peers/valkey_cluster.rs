@@ -1,6 +1,7 @@
 //! The cluster features of Valkey 9.1 and Redis 8.8, compared with them and in mixed clusters.
 
-use crate::shard::{add_replica, meet, node, wait_for_reply};
+use crate::support::replication::replica_of;
+use crate::support::shard::{add_replica, meet, node, wait_for_reply};
 use std::collections::BTreeSet;
 use testkit::client::{Client, assert_same_replies, show};
 use testkit::{Program, Server, wait_until};
@@ -31,7 +32,7 @@ fn clients_get_the_addresses_that_are_announced_for_them() {
     meet(&ours, &theirs);
     wait_for_reply(&ours, "GET a", "-MOVED 15495 192.0.2.2:2");
     wait_for_reply(&theirs, "GET b", "-MOVED 3300 192.0.2.1:1");
-    for (server, number) in [&ours, &theirs].into_iter().flat_map(|it| [(it, 1), (it, 2)]) {
+    for (server, number) in [&ours, &theirs].into_iter().flat_map(|node| [(node, 1), (node, 2)]) {
         wait_for_reply(server, "CLUSTER SLOTS", &format!("[192.0.2.{number} :{number} "));
         wait_for_reply(server, "CLUSTER SHARDS", &format!("port :{number} ip 192.0.2.{number} "));
         wait_for_reply(server, "CLUSTER NODES", &format!(" 192.0.2.{number}:{number}@"));
@@ -82,7 +83,7 @@ fn slot_commands_reply_as_in_valkey() {
         CLUSTERSCAN 0 TYPE x;CLUSTERSCAN 0 SLOT 1 SLOT 1;CLUSTERSCAN 0 SLOT 16384;\
         CLUSTERSCAN 0-{c}-0 SLOT 1;CLUSTERSCAN 0-{c}-0 SLOT 7365;CLUSTERSCAN other-{c}-9 SLOT 7365;\
         CLUSTERSCAN 0-{c}-0 SLOT 7365 TYPE set;DBSIZE";
-    let servers = [Program::Holdfast, Program::Valkey].map(|it| whole_cluster(it, &[]));
+    let servers = [Program::Holdfast, Program::Valkey].map(|program| whole_cluster(program, &[]));
     let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
     assert_same_replies(&mut ours, &mut theirs, script.split(';'));
 }
@@ -90,7 +91,8 @@ fn slot_commands_reply_as_in_valkey() {
 #[test]
 fn slot_traffic_is_counted_as_in_redis() {
     let enabled = ["--cluster-slot-stats-enabled", "net"];
-    let servers = [Program::Holdfast, Program::Redis88].map(|it| whole_cluster(it, &enabled));
+    let servers =
+        [Program::Holdfast, Program::Redis88].map(|program| whole_cluster(program, &enabled));
     let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
     let top = "CLUSTER SLOT-STATS ORDERBY network-bytes-in LIMIT 3";
     let large = format!("SET c {}", "x".repeat(100_000));
@@ -158,7 +160,7 @@ fn a_flushed_slot_is_empty_on_replicas_and_a_replica_can_leave() {
     for (first, second) in [(Holdfast, Redis), (Valkey, Holdfast), (Holdfast, Holdfast)] {
         let primary = whole_cluster(first, &[]);
         let replica = add_replica(&primary, second, &[]);
-        let outsider = Server::with(&["--replicaof", "127.0.0.1", &primary.port.to_string()]);
+        let outsider = replica_of(&primary, &[]);
         wait_for_reply(&outsider, "INFO replication", "master_link_status:up");
         for line in ["MSET {b}1 1 {b}2 2", "CLUSTER FLUSHSLOT 3300", "SET c 1"] {
             assert_eq!(primary.client().line(line), "+OK");

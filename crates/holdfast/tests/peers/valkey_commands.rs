@@ -1,7 +1,7 @@
 //! Valkey's additions to the commands of a standalone server, compared with Valkey.
 
-use crate::shard::wait_for_reply;
 use crate::support::proxy::{pool_config, start_pool};
+use crate::support::shard::wait_for_reply;
 use testkit::client::{Client, items, request, show};
 use testkit::{Program, Server, ports};
 use wire::value::Value;
@@ -61,7 +61,8 @@ fn a_proxy_shows_the_scripts_of_every_server_and_no_modules() {
 
 /// The value of a field in each line of CLIENT LIST, or the error.
 fn fields(reply: &str, name: &str) -> String {
-    let values = reply.split([' ', '\n']).filter_map(|it| it.strip_prefix(name)?.strip_prefix('='));
+    let values =
+        reply.split([' ', '\n']).filter_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
     if reply.starts_with('-') { reply.into() } else { values.collect::<Vec<_>>().join(",") }
 }
 
@@ -170,7 +171,9 @@ fn large_requests_and_replies_are_logged() {
              COMMANDLOG LEN LARGE-reply;COMMANDLOG LEN x;COMMANDLOG GET -2 x;COMMANDLOG GET 1 x",
         );
         run(client, &format!("SET b {large};GET b;GETRANGE b 1 -1"));
-        seen.extend(["large-request", "large-reply"].iter().flat_map(|it| log_entries(client, it)));
+        seen.extend(
+            ["large-request", "large-reply"].iter().flat_map(|kind| log_entries(client, kind)),
+        );
         seen.extend(run(
             client,
             "COMMANDLOG RESET large-request;COMMANDLOG LEN large-request;COMMANDLOG RESET slow;\

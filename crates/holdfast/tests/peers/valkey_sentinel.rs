@@ -1,7 +1,7 @@
 //! Valkey's additions to the SENTINEL command.
 
-use crate::shard::wait_for_reply;
 use crate::support::sentinel::SentinelGroup;
+use crate::support::shard::wait_for_reply;
 use testkit::client::assert_same_replies;
 use testkit::{Program, ServerOptions, ports, until};
 
@@ -10,7 +10,7 @@ fn aliases_and_multiple_settings_work_as_in_valkey() {
     let port = ports::reserve();
     let monitor = format!("sentinel monitor db 127.0.0.1 {port} 2");
     let sentinels = [Program::Holdfast, Program::Valkey];
-    let sentinels = sentinels.map(|it| ServerOptions::new(it).sentinel(&monitor).start());
+    let sentinels = sentinels.map(|program| ServerOptions::new(program).sentinel(&monitor).start());
     let [mut ours, mut theirs] = sentinels.each_ref().map(|sentinel| sentinel.client());
     let script = format!(
         "GET-PRIMARY-ADDR-BY-NAME db;GET-PRIMARY-ADDR-BY-NAME x;PRIMARY x;PRIMARY;\

@@ -1,6 +1,6 @@
 //! BGSAVE on every primary, more writes, and then the documented restore of those files.
 
-use crate::harness::{Deployment, Topology, is_lossless, wait_for};
+use crate::harness::{Deployment, Topology, is_lossless, test_each_topology, wait_for};
 use std::fs;
 
 fn back_up_and_restore(topology: Topology) {
@@ -40,7 +40,9 @@ fn back_up_and_restore(topology: Topology) {
             .expect("a dump");
         fs::write(primary.server.dir.file("dump.rdb"), backup).expect("the backup");
     }
-    shards.iter().for_each(|shard| deployment.servers[shard.primary].start());
+    for shard in &shards {
+        deployment.servers[shard.primary].start();
+    }
     if is_lossless() {
         deployment.take_over(&shards);
     }
@@ -66,17 +68,4 @@ fn back_up(deployment: &Deployment, primary: usize) -> Vec<u8> {
     fs::read(node.server.dir.file("dump.rdb")).expect("a dump")
 }
 
-#[test]
-fn standalone() {
-    back_up_and_restore(Topology::Standalone);
-}
-
-#[test]
-fn sentinel() {
-    back_up_and_restore(Topology::Sentinel);
-}
-
-#[test]
-fn cluster() {
-    back_up_and_restore(Topology::Cluster);
-}
+test_each_topology!(back_up_and_restore);

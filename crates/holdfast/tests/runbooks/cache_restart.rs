@@ -1,6 +1,6 @@
 //! Servers without persistence are restarted: first one primary, then everything.
 
-use crate::harness::{Deployment, Topology, is_lossless, program};
+use crate::harness::{Deployment, Topology, is_lossless, program, test_each_topology};
 use std::fs;
 use testkit::Program;
 
@@ -19,8 +19,9 @@ fn restart_cache(topology: Topology) {
     // In lossless mode, the restarted primary has been a replica in any case.
     if is_lossless() || shards.iter().all(|now| now.primary != shard.primary) {
         // As in Redis, a promoted replica has the dump of its last full sync and would load it.
-        let files =
-            shards.iter().map(|it| deployment.servers[it.primary].server.dir.file("dump.rdb"));
+        let files = shards
+            .iter()
+            .map(|shard| deployment.servers[shard.primary].server.dir.file("dump.rdb"));
         files.for_each(|file| drop(fs::remove_file(file)));
     }
     deployment.start_all(Some(shards[0].replicas[0]));
@@ -36,17 +37,4 @@ fn restart_cache(topology: Topology) {
     deployment.verify_absent(&gone);
 }
 
-#[test]
-fn standalone() {
-    restart_cache(Topology::Standalone);
-}
-
-#[test]
-fn sentinel() {
-    restart_cache(Topology::Sentinel);
-}
-
-#[test]
-fn cluster() {
-    restart_cache(Topology::Cluster);
-}
+test_each_topology!(restart_cache);

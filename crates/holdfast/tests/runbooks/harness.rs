@@ -48,3 +48,24 @@ fn run_tool(command: &mut Command) {
 pub(crate) fn wait_for<T>(what: &str, check: impl FnMut() -> anyhow::Result<T>) -> T {
     retry(what, TIMEOUT, check)
 }
+
+/// Defines the tests `standalone`, `sentinel` and `cluster`, each of which runs the procedure.
+macro_rules! test_each_topology {
+    ($procedure:ident) => {
+        #[test]
+        fn standalone() {
+            $procedure(Topology::Standalone);
+        }
+
+        #[test]
+        fn sentinel() {
+            $procedure(Topology::Sentinel);
+        }
+
+        #[test]
+        fn cluster() {
+            $procedure(Topology::Cluster);
+        }
+    };
+}
+pub(crate) use test_each_topology;

@@ -2,6 +2,7 @@
 
 use crate::harness::{
     Deployment, NEW_PASSWORD, PASSWORD, SERVER_USERS, Security, Topology, connect,
+    test_each_topology,
 };
 
 fn rotate_password(topology: Topology) {
@@ -60,17 +61,4 @@ fn update_sentinels(deployment: &Deployment) {
     }
 }
 
-#[test]
-fn standalone() {
-    rotate_password(Topology::Standalone);
-}
-
-#[test]
-fn sentinel() {
-    rotate_password(Topology::Sentinel);
-}
-
-#[test]
-fn cluster() {
-    rotate_password(Topology::Cluster);
-}
+test_each_topology!(rotate_password);

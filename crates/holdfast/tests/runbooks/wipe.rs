@@ -1,6 +1,6 @@
 //! FLUSHALL on every primary, while one replica is disconnected and the others are not.
 
-use crate::harness::{Deployment, Topology};
+use crate::harness::{Deployment, Topology, test_each_topology};
 use rustix::process::Signal;
 
 fn wipe(topology: Topology) {
@@ -39,17 +39,4 @@ fn overflow_backlog(deployment: &Deployment, primary: usize, slot: u16) {
     }
 }
 
-#[test]
-fn standalone() {
-    wipe(Topology::Standalone);
-}
-
-#[test]
-fn sentinel() {
-    wipe(Topology::Sentinel);
-}
-
-#[test]
-fn cluster() {
-    wipe(Topology::Cluster);
-}
+test_each_topology!(wipe);

@@ -1,6 +1,7 @@
 //! Fixtures for the tests in the modules named `backup`.
 
 use std::fs;
+use std::process::Command;
 use std::time::SystemTime;
 use testkit::client::Client;
 use testkit::{Outcome, Process, TestDir, holdfast_command, until, wait_until};
@@ -13,12 +14,17 @@ pub(crate) fn location(dir: &TestDir) -> String {
     dir.file("backups").display().to_string()
 }
 
-/// Starts `backup create --follow`, and waits for its first snapshot.
-pub(crate) fn follow(port: u16, dir: &TestDir, more: &[&str]) -> Process {
+/// The command `backup create --follow`.
+pub(crate) fn follow_command(port: u16, dir: &TestDir, more: &[&str]) -> Command {
     let mut command =
         holdfast_command(&["backup", "create", "--follow", &at(port), &location(dir)]);
     command.args(more);
-    let mut process = dir.spawn(command);
+    command
+}
+
+/// Starts `backup create --follow`, and waits for its first snapshot.
+pub(crate) fn follow(port: u16, dir: &TestDir, more: &[&str]) -> Process {
+    let mut process = dir.spawn(follow_command(port, dir, more));
     process.wait_for_log("Saved").expect("a snapshot");
     process
 }
@@ -65,8 +71,8 @@ pub(crate) fn populate(port: u16) {
     let mut client = Client::connect(port);
     let code = "#!lua name=shop\nredis.register_function('one', function() return 1 end)";
     assert_eq!(client.call(&["FUNCTION", "LOAD", code]), "shop");
-    let mut lines: Vec<String> = (0..1000).map(|it| format!("SET key:{it} value-{it}")).collect();
-    lines.extend((0..600).map(|it| format!("ZADD ranks {it} member-{it}")));
+    let mut lines: Vec<String> = (0..1000).map(|n| format!("SET key:{n} value-{n}")).collect();
+    lines.extend((0..600).map(|n| format!("ZADD ranks {n} member-{n}")));
     let others = "RPUSH list a b;SADD set 1 2;HSET hash f v;XADD log 1-1 f v;XGROUP CREATE log g 0;\
                   SET expiring v PXAT 9999999999999";
     lines.extend(others.split(';').map(String::from));
@@ -75,7 +81,7 @@ pub(crate) fn populate(port: u16) {
 
 /// Reads what [`populate`] has written.
 pub(crate) fn contents(port: u16) -> Vec<String> {
-    let mut lines: Vec<String> = (0..1000).map(|it| format!("GET key:{it}")).collect();
+    let mut lines: Vec<String> = (0..1000).map(|n| format!("GET key:{n}")).collect();
     let others = "DBSIZE;ZRANGE ranks 0 -1 WITHSCORES;LRANGE list 0 -1;SMEMBERS set;HGETALL hash;\
                   XRANGE log - +;XPENDING log g;PEXPIRETIME expiring;FCALL one 1 list";
     lines.extend(others.split(';').map(String::from));

@@ -4,8 +4,7 @@ use anyhow::ensure;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::Command;
-use testkit::{Process, TIMEOUT, TestDir, holdfast, retry};
+use testkit::{Process, TIMEOUT, TestDir, holdfast_command, retry};
 
 pub(crate) fn local(port: u16) -> String {
     format!("127.0.0.1:{port}")
@@ -13,9 +12,8 @@ pub(crate) fn local(port: u16) -> String {
 
 /// The exit status and the report of `doctor --json`.
 pub(crate) fn doctor(port: u16, options: &[&str]) -> (i32, Value) {
-    let mut command = Command::new(holdfast());
-    command.args(["doctor", "--json", &local(port)]).args(options).env_remove("REDISCLI_AUTH");
-    let output = command.output().unwrap();
+    let mut command = holdfast_command(&["doctor", "--json", &local(port)]);
+    let output = command.args(options).env_remove("REDISCLI_AUTH").output().unwrap();
     let report = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
     (output.status.code().unwrap(), report)
 }
@@ -41,9 +39,8 @@ pub(crate) struct Page {
 impl Page {
     /// Starts `holdfast dashboard` for the node on this port.
     pub(crate) fn start(dir: &TestDir, port: u16, options: &[&str]) -> (Process, Page) {
-        let mut command = Command::new(holdfast());
-        command.args(["dashboard", &local(port), "--port", "0"]).args(options);
-        command.env_remove("REDISCLI_AUTH");
+        let mut command = holdfast_command(&["dashboard", &local(port), "--port", "0"]);
+        command.args(options).env_remove("REDISCLI_AUTH");
         let mut process = dir.spawn(command);
         process.wait_for_log("http://").unwrap();
         let page = Page::printed_by(&process);
@@ -104,7 +101,8 @@ impl Page {
     pub(crate) fn act(&self, action: &Value) -> (String, Value) {
         let plan = self.plan(action);
         assert_eq!(self.request("POST /api/run", &json!({"id": plan["id"]})), (200, json!({})));
-        let job = self.wait("the job ends", |it| it["job"]["state"] != "running")["job"].take();
+        let job =
+            self.wait("the job ends", |state| state["job"]["state"] != "running")["job"].take();
         assert_eq!((&job["id"], &job["state"]), (&plan["id"], &json!("done")), "{job:#}");
         (plan["lines"].to_string(), job)
     }

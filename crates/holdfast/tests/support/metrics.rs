@@ -26,12 +26,6 @@ impl Monitored {
         Monitored { server: start(&["--metrics-port", &port.to_string()]), port }
     }
 
-    /// Starts a Sentinel that monitors `primary` as `db`.
-    pub(crate) fn sentinel(primary: &Server, quorum: u32) -> Self {
-        let text = format!("sentinel monitor db 127.0.0.1 {} {quorum}", primary.port);
-        Self::start(ServerOptions::new(Program::Holdfast).sentinel(&text))
-    }
-
     /// The body of `/metrics`.
     pub(crate) fn metrics(&self) -> String {
         let (status, body) = get(self.port, "/metrics").expect("a response");

@@ -18,5 +18,6 @@ pub(crate) mod saving;
 pub(crate) mod scripts;
 pub(crate) mod sentinel;
 pub(crate) mod sentinel_process;
+pub(crate) mod shard;
 pub(crate) mod slot_migration;
 pub(crate) mod slow_scripts;

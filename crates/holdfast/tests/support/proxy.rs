@@ -1,14 +1,11 @@
 //! Fixtures for the tests in the modules named `proxy`.
 
-use std::process::Command;
-use testkit::{Server, TestDir, holdfast};
+use testkit::{Server, TestDir, holdfast_command};
 
 /// A proxy with these arguments.
 pub(crate) fn proxy(arguments: &[&str]) -> Server {
     Server::run(TestDir::new(), |_, port| {
-        let mut command = Command::new(holdfast());
-        command.arg("proxy").args(arguments).args(["--port", &port.to_string()]);
-        command
+        holdfast_command(&[&["proxy"], arguments, &["--port", &port.to_string()]].concat())
     })
 }
 
@@ -16,9 +13,7 @@ pub(crate) fn proxy(arguments: &[&str]) -> Server {
 pub(crate) fn start_pool(config: impl FnOnce(u16) -> String) -> Server {
     Server::run(TestDir::new(), |dir, port| {
         std::fs::write(dir.file("nutcracker.yml"), config(port)).expect("a file");
-        let mut command = Command::new(holdfast());
-        command.arg("proxy").arg(dir.file("nutcracker.yml"));
-        command
+        holdfast_command(&["proxy", &dir.file("nutcracker.yml").to_string_lossy()])
     })
 }
 

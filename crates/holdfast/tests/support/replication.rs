@@ -45,3 +45,8 @@ impl Drop for Stop<'_> {
         self.0.store(true, Relaxed);
     }
 }
+
+/// Starts Holdfast as a replica, without waiting for its sync.
+pub(crate) fn replica_of(primary: &Server, more: &[&str]) -> Server {
+    Server::with(&[&["--replicaof", "127.0.0.1", &primary.port.to_string()], more].concat())
+}

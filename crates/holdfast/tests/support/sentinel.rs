@@ -22,7 +22,8 @@ impl SentinelGroup {
              sentinel down-after-milliseconds db {down_after_ms}\n\
              sentinel failover-timeout db 5000\n"
         );
-        let sentinels = sentinels.map(|it| ServerOptions::new(it).sentinel(&text).start());
+        let sentinels =
+            sentinels.map(|program| ServerOptions::new(program).sentinel(&text).start());
         for sentinel in &sentinels {
             wait_until_ready(&mut sentinel.client(), 2, 2);
         }
@@ -68,4 +69,10 @@ pub(crate) fn primary(sentinel: &Server) -> String {
 
 pub(crate) fn place(server: &Server) -> String {
     format!("[127.0.0.1 {}]", server.port)
+}
+
+/// A Holdfast Sentinel that monitors `primary` as `db`, with further directives.
+pub(crate) fn monitor(primary: &Server, quorum: u32, more: &str) -> ServerOptions {
+    let directives = format!("sentinel monitor db 127.0.0.1 {} {quorum}\n{more}", primary.port);
+    ServerOptions::new(Program::Holdfast).sentinel(&directives)
 }

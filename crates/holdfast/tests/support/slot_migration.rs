@@ -1,7 +1,7 @@
 //! Fixtures for the tests in the modules named `slot_migration`.
 
 use testkit::client::Client;
-use testkit::{Program, Server, ServerOptions};
+use testkit::{Program, Server, ServerOptions, cluster};
 
 /// Two primaries in one cluster: the first has the lower half of the slots.
 pub(crate) struct Pair {
@@ -15,15 +15,7 @@ impl Pair {
         let nodes = programs.map(|program| ServerOptions::new(program).cluster_node(2000).start());
         let ports = nodes.each_ref().map(|node| node.port);
         let names = nodes.each_ref().map(|node| node.client().line("CLUSTER MYID"));
-        let pair = Pair { nodes, ports, names };
-        for (index, range) in ["0 8191", "8192 16383"].iter().enumerate() {
-            assert_eq!(pair.query(index, &format!("CLUSTER ADDSLOTSRANGE {range}")), "+OK");
-            pair.query(index, &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1));
-        }
-        pair.query(0, &format!("CLUSTER MEET 127.0.0.1 {}", ports[1]));
-        for port in ports {
-            Client::connect(port).wait_for_text("CLUSTER INFO", "cluster_state:ok");
-        }
+        cluster::form(&nodes.each_ref(), 2).expect("a cluster");
         // Links of nodes that have just met may reconnect, which ends the lease: writers
         // wait for the next one.
         for (port, key) in ports.into_iter().zip(["bar", "foo"]) {
@@ -33,7 +25,7 @@ impl Pair {
             }
             client.line(&format!("DEL {key}"));
         }
-        pair
+        Pair { nodes, ports, names }
     }
 
     pub(crate) fn query(&self, index: usize, words: &str) -> String {

@@ -13,7 +13,9 @@ use survey::units;
 
 fn print<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) {
     let rows: Vec<_> = std::iter::once(header.map(String::from)).chain(rows).collect();
-    align(&rows).iter().for_each(|line| println!("{line}"));
+    for line in align(&rows) {
+        println!("{line}");
+    }
 }
 
 /// Returns whether every manifest can be read.

@@ -104,7 +104,7 @@ impl Sites {
         let password = std::env::var_os("HOLDFAST_TARGET_AUTH").map(OsStringExt::into_vec);
         let user = self.target_user.clone().map(String::into_bytes);
         for (name, value) in [("--user", user), ("--pass", password)] {
-            value.map(|it| options.set(name, &it)).transpose().map_err(Error::refused)?;
+            value.map(|bytes| options.set(name, &bytes)).transpose().map_err(Error::refused)?;
         }
         self.seed(site, options)
     }

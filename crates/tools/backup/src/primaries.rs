@@ -41,7 +41,7 @@ pub(super) struct Primary {
 impl Seed {
     pub(super) fn new(options: &Options) -> Result<Self> {
         let (address, access) =
-            options.target.resolve().map_err(|it| Error::Server(it.to_string()))?;
+            options.target.resolve().map_err(|error| Error::Server(error.to_string()))?;
         Ok(Seed::at(address, access, options.master.clone(), false))
     }
 
@@ -137,12 +137,15 @@ impl Primaries {
 
     /// Whether both have one primary in common, at whatever address.
     pub(super) fn overlaps(&self, other: &Primaries) -> bool {
-        let id = |it: &Primary| it.reading.info.field("run_id").map(String::from);
-        self.all.iter().any(|own| other.all.iter().any(|it| id(it) == id(own)))
+        let id = |primary: &Primary| primary.reading.info.field("run_id").map(String::from);
+        self.all.iter().any(|own| other.all.iter().any(|peer| id(peer) == id(own)))
     }
 
     pub(super) fn libraries(&self) -> u64 {
-        let counts = self.all.iter().filter_map(|it| it.reading.info.number("number_of_libraries"));
+        let counts = self
+            .all
+            .iter()
+            .filter_map(|primary| primary.reading.info.number("number_of_libraries"));
         counts.max().unwrap_or(0)
     }
 
@@ -151,15 +154,17 @@ impl Primaries {
     }
 
     pub(super) fn keys(&self) -> u64 {
-        self.all.iter().flat_map(|it| it.reading.info.databases()).map(|db| db.keys).sum()
+        self.all.iter().flat_map(|primary| primary.reading.info.databases()).map(|db| db.keys).sum()
     }
 
     /// Whether no slot has had another owner between this survey and a later one. Of a move and its
     /// reverse, at least one raises the cluster's epoch.
     pub(super) fn is_unchanged(&self, later: &Primaries) -> bool {
-        let state = |it: &Primaries| {
-            let epochs = it.all.iter().map(|it| it.reading.info.number("cluster_my_epoch"));
-            it.all.iter().map(|primary| primary.slots.clone()).zip(epochs).collect::<Vec<_>>()
+        let state = |primaries: &Primaries| {
+            let epoch = |primary: &Primary| primary.reading.info.number("cluster_my_epoch");
+            let states =
+                primaries.all.iter().map(|primary| (primary.slots.clone(), epoch(primary)));
+            states.collect::<Vec<_>>()
         };
         state(self) == state(later)
     }

@@ -118,7 +118,9 @@ pub(super) fn run(options: &Options) -> Result<()> {
     let target = restore.survey_again(&seed, &first)?;
     let warnings = preflight::check(&restore, &contents, &target)?;
     restore.print_plan(&contents, &target);
-    warnings.iter().for_each(|warning| println!("Warning: {warning}."));
+    for warning in &warnings {
+        println!("Warning: {warning}.");
+    }
     if options.dry_run {
         return Ok(());
     }

@@ -163,7 +163,8 @@ fn measure(options: &Options, job: &Job, stop: &AtomicBool) -> Result<(u64, Outc
         let show = options.live.then(|| scope.spawn(|| show_progress(&job.title, &tally, &over)));
         let threads: Vec<_> =
             works.iter().map(|work| scope.spawn(move || load::run(work))).collect();
-        let results = threads.into_iter().map(|it| it.join().expect("a panic ends the process"));
+        let results =
+            threads.into_iter().map(|thread| thread.join().expect("a panic ends the process"));
         let results = results.collect();
         over.store(true, Relaxed);
         if let Some(show) = show {

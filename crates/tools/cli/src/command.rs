@@ -96,9 +96,13 @@ impl Sender<'_> {
         let interrupt = self.session.interrupt.clone();
         let streams = matches!(ReplyMode::of(words), ReplyMode::Monitor | ReplyMode::Subscription);
         let waits = streams || io::stdin().is_terminal();
-        interrupt.iter().for_each(|interrupt| interrupt.waits(waits));
+        if let Some(interrupt) = &interrupt {
+            interrupt.waits(waits);
+        }
         let outcome = self.once(words, asking);
-        interrupt.iter().for_each(|interrupt| interrupt.waits(false));
+        if let Some(interrupt) = &interrupt {
+            interrupt.waits(false);
+        }
         // Ctrl-C closed the connection, even if the reply had arrived.
         let given_up = interrupt.is_some_and(|interrupt| interrupt.happened());
         if outcome.is_err() || given_up {

@@ -49,8 +49,9 @@ impl Docs {
     /// The command that a line begins with, and the number of words in its name.
     pub(super) fn find(&self, words: &[Vec<u8>]) -> Option<(&Entry, usize)> {
         let counted = self.entries.iter().map(|entry| (entry, entry.words().count()));
-        let matching = counted
-            .filter(|(entry, count)| words.get(..*count).is_some_and(|it| entry.begins_with(it)));
+        let matching = counted.filter(|(entry, count)| {
+            words.get(..*count).is_some_and(|typed| entry.begins_with(typed))
+        });
         matching.max_by_key(|(_, count)| *count)
     }
 

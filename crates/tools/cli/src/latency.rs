@@ -182,6 +182,8 @@ fn legend(colours: &[u8]) {
     println!("F,G,H,I,J        .1,.2,.3,.4,.5       seconds");
     println!("K,L,M,N,O,P,Q,?  1,2,4,8,16,30,60,>60 seconds");
     print!("From 0 to 100%: ");
-    colours.iter().for_each(|colour| print!("\x1b[48;5;{colour}m "));
+    for colour in colours {
+        print!("\x1b[48;5;{colour}m ");
+    }
     println!("\x1b[0m\n{rule}");
 }

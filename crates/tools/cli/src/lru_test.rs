@@ -21,9 +21,12 @@ pub(super) fn load(session: &mut Session, keys: u64, options: &Options) -> Resul
                 let connection = session.connection().map_err(lost)?;
                 let names: Vec<String> = (0..BATCH).map(|_| rng.key(keys)).collect();
                 let value = [(); 5].map(|()| b'A' + (rng.next() * 57.0) as u8);
-                let requests = names.iter().map(|key| match write {
-                    true => vec![&b"SET"[..], key.as_bytes(), &value],
-                    false => vec![&b"GET"[..], key.as_bytes()],
+                let requests = names.iter().map(|key| {
+                    if write {
+                        vec![&b"SET"[..], key.as_bytes(), &value]
+                    } else {
+                        vec![&b"GET"[..], key.as_bytes()]
+                    }
                 });
                 let requests: Vec<Vec<&[u8]>> = requests.collect();
                 connection.send_all(requests.iter().map(Vec::as_slice)).map_err(lost)?;

@@ -33,7 +33,8 @@ pub(super) fn watch(session: &mut Session, options: &Options) -> Result<(), Stri
 }
 
 fn line(info: &Info, requests: &mut Option<i64>) -> String {
-    let field = |name| info.field(name).and_then(|it| it.trim().parse::<i64>().ok()).unwrap_or(0);
+    let field =
+        |name| info.field(name).and_then(|text| text.trim().parse::<i64>().ok()).unwrap_or(0);
     let total = field("total_commands_processed");
     let new = total - requests.unwrap_or(total);
     *requests = Some(total);

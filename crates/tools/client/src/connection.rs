@@ -53,14 +53,6 @@ impl Connection {
         self.reject_error(reply)
     }
 
-    /// As [`Connection::query`], for a pipeline. After an error, replies may be left unread.
-    pub fn query_all(&mut self, requests: &[&[&str]]) -> Result<Vec<Value>> {
-        let requests = requests.iter().map(|words| words.iter().map(|it| it.as_bytes()).collect());
-        let requests: Vec<Vec<&[u8]>> = requests.collect();
-        self.send_all(requests.iter().map(Vec::as_slice)).map_err(|error| self.broken(error))?;
-        requests.iter().map(|_| self.next_reply()).collect()
-    }
-
     /// The reply to a request that has been sent. An error reply is an error.
     pub fn next_reply(&mut self) -> Result<Value> {
         let reply = self.receive().map_err(|error| self.broken(error))?;

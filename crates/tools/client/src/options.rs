@@ -137,11 +137,10 @@ impl ConnectionOptions {
     /// The user, and the password from the prompt, the command line or REDISCLI_AUTH, in this
     /// order.
     pub fn credentials(&self) -> Result<Option<Credentials>, password::PromptError> {
-        let password = match self.askpass {
-            true => Some(password::ask("Please input password: ")?),
-            false => {
-                self.password().or_else(|| env::var_os("REDISCLI_AUTH").map(OsString::into_vec))
-            }
+        let password = if self.askpass {
+            Some(password::ask("Please input password: ")?)
+        } else {
+            self.password().or_else(|| env::var_os("REDISCLI_AUTH").map(OsString::into_vec))
         };
         let user = self.user.clone().map(OsString::into_vec);
         let user = user.or_else(|| self.uri.as_ref()?.user.clone());

@@ -33,14 +33,15 @@ impl Sentinels {
     /// The names of all monitored primaries, sorted.
     pub fn names(&mut self) -> Result<Vec<String>> {
         let primaries = self.list(&["SENTINEL", "MASTERS"])?;
-        let mut names: Vec<_> = primaries.iter().filter_map(|it| field(it, "name")).collect();
+        let mut names: Vec<_> =
+            primaries.iter().filter_map(|primary| field(primary, "name")).collect();
         names.sort();
         Ok(names)
     }
 
     /// Adds the other Sentinels that monitor this primary, since the given ones may fail.
     pub fn discover(&mut self, name: &str) {
-        let address = |it| Some((field(it, "ip")?, field(it, "port")?.parse().ok()?));
+        let address = |peer| Some((field(peer, "ip")?, field(peer, "port")?.parse().ok()?));
         let peers = self.list(&["SENTINEL", "SENTINELS", name]).unwrap_or_default();
         for peer in peers.iter().filter_map(address) {
             if !self.addresses.contains(&peer) {
@@ -60,7 +61,11 @@ impl Sentinels {
     fn first_answer<T>(&mut self, ask: impl Fn(&mut Connection) -> Result<T>) -> Result<T> {
         let mut errors = Vec::new();
         for index in 0..self.addresses.len() {
-            match self.connector.connect(&self.addresses[index]).and_then(|mut it| ask(&mut it)) {
+            match self
+                .connector
+                .connect(&self.addresses[index])
+                .and_then(|mut sentinel| ask(&mut sentinel))
+            {
                 Ok(answer) => {
                     self.addresses.rotate_left(index);
                     return Ok(answer);

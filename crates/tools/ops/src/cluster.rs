@@ -29,7 +29,6 @@ mod slot_costs;
 mod slot_job;
 mod slot_mover;
 
-use crate::discard::Proof;
 use arguments::{CommandLine, Options};
 use client::{Connector, Endpoint, Pinned};
 use console::Console;
@@ -40,6 +39,7 @@ use planner::create::Plan;
 use session::Session;
 use std::process::ExitCode;
 use std::time::Duration;
+use transfer::discard::Proof;
 
 pub use error::Error;
 pub(crate) use executor::interruption;
@@ -142,9 +142,10 @@ pub fn main(args: &[String]) -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            match error.is_finding() && !args.iter().any(|word| word.ends_with("-json")) {
-                true => println!("{error}"),
-                false => eprintln!("{error}"),
+            if error.is_finding() && !args.iter().any(|word| word.ends_with("-json")) {
+                println!("{error}");
+            } else {
+                eprintln!("{error}");
             }
             ExitCode::FAILURE
         }

@@ -92,7 +92,7 @@ impl Dashboard {
 
     fn start(monitor: Monitor, access: Access, exposure: &Exposure<'_>) -> Result<Self, Error> {
         let Exposure { address, host_names, actions } = *exposure;
-        let listener = TcpListener::bind(address).map_err(|it| Error::Listen(address, it))?;
+        let listener = TcpListener::bind(address).map_err(|error| Error::Listen(address, error))?;
         // The slow log has keys and values, which a local user without the password may not read.
         let is_private =
             !address.ip().is_loopback() || !host_names.is_empty() || access.is_privileged();
@@ -105,7 +105,8 @@ impl Dashboard {
             Some((token, true)) => format!("#token={token}"),
             _ => String::new(),
         };
-        let guard = Guard::new(token.as_ref().map(|it| it.0.as_str()), host_names, is_private);
+        let guard =
+            Guard::new(token.as_ref().map(|token| token.0.as_str()), host_names, is_private);
         let jobs = Arc::new(Jobs::new(access.clone()));
         let key_access = Mutex::new(access);
         let app = routes::App { guard, monitor, jobs: Arc::clone(&jobs), actions, key_access };

@@ -20,15 +20,10 @@ pub(crate) use output::keys_json;
 pub use output::{
     failover_json, lossless_json, lossless_table, node_json, risk_json, risk_lines, shards_json,
 };
-// `lossless` and `cluster` import these through this module.
-pub use survey::{
-    Access, Deployment, Kind, Node, Reading, Role, Shard, Surveyor, Target, lossless, name, survey,
-    units,
-};
 
 use std::error::Error;
 use std::time::Duration;
-use survey::SURVEY_TIMEOUT;
+use survey::{SURVEY_TIMEOUT, Surveyor, Target};
 
 /// The time between the two readings that give the write rate.
 const RATE_INTERVAL: Duration = Duration::from_secs(1);
@@ -57,11 +52,13 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn Error>> {
     std::thread::sleep(RATE_INTERVAL);
     let deployment = surveyor.survey(SURVEY_TIMEOUT);
     let (risks, failovers) = (risks(&deployment), failovers(&deployment));
-    let limit = options.keys.map(|it| Duration::from_secs(it.unwrap_or(keys::SCAN_SECONDS)));
+    let limit =
+        options.keys.map(|seconds| Duration::from_secs(seconds.unwrap_or(keys::SCAN_SECONDS)));
     let keys = limit.map(|limit| keys::Rankings::measure(&deployment, &access, limit));
-    match options.json {
-        true => println!("{:#}", output::json(&deployment, &risks, &failovers, keys.as_ref())),
-        false => print!("{}", output::text(&deployment, &risks, &failovers, keys.as_ref())),
+    if options.json {
+        println!("{:#}", output::json(&deployment, &risks, &failovers, keys.as_ref()));
+    } else {
+        print!("{}", output::text(&deployment, &risks, &failovers, keys.as_ref()));
     }
     Ok(risks.iter().all(|risk| risk.severity != Severity::Critical))
 }

@@ -49,10 +49,10 @@ fn port_args(port: u16, tls: &TlsOptions) -> Vec<String> {
 /// Fails if TLS is enabled without the files that servers need.
 fn check_server_files(tls: &TlsOptions) -> Result<(), String> {
     let has_ca = tls.cacert.is_some() || tls.cacertdir.is_some();
-    match tls.tls && !(has_ca && tls.cert.is_some() && tls.key.is_some()) {
-        true => Err("the servers need --cert, --key and --cacert to use TLS".into()),
-        false => Ok(()),
+    if tls.tls && !(has_ca && tls.cert.is_some() && tls.key.is_some()) {
+        return Err("the servers need --cert, --key and --cacert to use TLS".into());
     }
+    Ok(())
 }
 
 /// The value of the last `--requirepass`.

@@ -11,6 +11,3 @@ pub mod doctor;
 pub mod launcher;
 pub mod lossless;
 pub mod scale;
-
-// `lossless` and `cluster` import these through the crate's root.
-pub(crate) use transfer::{self, discard};

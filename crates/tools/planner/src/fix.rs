@@ -106,12 +106,13 @@ fn one_owner(slot: u16, owner: &Node, primaries: &[&Node], keys: &KeyCounts) -> 
     };
     let third = |node: &&Node| node.id != owner.id && node.id != to.id;
     let closing = primaries.iter().copied().filter(third).any(|node| concerned(&node));
-    steps.push(Step::Print(match closing {
-        false => format!(">>> Case 1: Moving slot {slot} from {owner} to {to}"),
-        true => format!(
+    steps.push(Step::Print(if closing {
+        format!(
             ">>> Case 3: Moving slot {slot} from {owner} to {to} and closing it on all the other \
              importing nodes."
-        ),
+        )
+    } else {
+        format!(">>> Case 1: Moving slot {slot} from {owner} to {to}")
     }));
     steps.extend(complete(slot, owner, to, primaries, keys));
     steps
@@ -169,9 +170,10 @@ fn make_owner(slot: u16, nodes: &[&Node], keys: &KeyCounts) -> Result<Vec<Step>,
         if to.migrating.contains_key(&slot) || to.importing.contains_key(&slot) {
             steps.push(Step::stable(to, slot));
         }
-        steps.push(match to.slots.contains(slot) {
-            true => Step::attempt(to, "CLUSTER BUMPEPOCH"),
-            false => claim_slots(to, &[slot]),
+        steps.push(if to.slots.contains(slot) {
+            Step::attempt(to, "CLUSTER BUMPEPOCH")
+        } else {
+            claim_slots(to, &[slot])
         });
         steps.extend(gather(slot, to, nodes, keys));
         return Ok(steps);
@@ -300,8 +302,9 @@ pub fn cover(
 fn even_shares(nodes: &[&Node], slots: usize) -> Vec<usize> {
     let mut got = vec![0; nodes.len()];
     for _ in 0..slots {
-        let least = (0..nodes.len()).min_by_key(|i| nodes[*i].slots.len() + got[*i]);
-        least.into_iter().for_each(|i| got[i] += 1);
+        if let Some(least) = (0..nodes.len()).min_by_key(|i| nodes[*i].slots.len() + got[*i]) {
+            got[least] += 1;
+        }
     }
     got
 }

@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 
 /// The nodes.json of a backup, in redis-cli's layout: scripts read it line by line.
 pub fn backup(topology: &Topology, problems: usize) -> String {
-    let run = |(first, last): &(u16, u16)| match first == last {
-        true => json!([first]),
-        false => json!([first, last]),
+    let run = |(first, last): &(u16, u16)| {
+        if first == last { json!([first]) } else { json!([first, last]) }
     };
     let one = |node: &Node| {
         let open = |slots: &BTreeMap<u16, String>| -> Value {

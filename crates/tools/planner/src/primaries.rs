@@ -38,17 +38,21 @@ pub fn plan<'t>(topology: &'t Topology, zones: &'t BTreeMap<String, String>) -> 
     let locate = |node: &'t Node| Some((node, (zones.get(&node.id)?.as_str(), node.host.as_str())));
     let shard = |primary: &'t Node| {
         let may_replace =
-            |it: &&Node| it.primary.as_ref() == Some(&primary.id) && !it.is("nofailover");
+            |node: &&Node| node.primary.as_ref() == Some(&primary.id) && !node.is("nofailover");
         let replicas = topology.nodes().filter(may_replace).filter_map(locate);
         Some(Shard { nodes: [locate(primary)?].into_iter().chain(replicas).collect(), chosen: 0 })
     };
     let serving = topology.primaries().filter(|node| !node.slots.is_empty());
     let mut shards: Vec<Shard<'t>> = serving.filter_map(shard).collect();
     while let Some(chain) = improvement(&shards) {
-        chain.into_iter().for_each(|(shard, node)| shards[shard].chosen = node);
+        for (shard, node) in chain {
+            shards[shard].chosen = node;
+        }
     }
     let changed = shards.iter().filter(|shard| shard.chosen != 0);
-    changed.map(|it| Failover { from: it.nodes[0].0, to: it.nodes[it.chosen].0 }).collect()
+    changed
+        .map(|shard| Failover { from: shard.nodes[0].0, to: shard.nodes[shard.chosen].0 })
+        .collect()
 }
 
 /// A shard, and the index of its new primary.
@@ -77,7 +81,9 @@ fn improvement(shards: &[Shard<'_>]) -> Option<Vec<Change>> {
 fn chains<'t>(shards: &[Shard<'t>], start: Location<'t>) -> BTreeMap<Location<'t>, Vec<Change>> {
     let (mut found, mut queue) = (BTreeMap::from([(start, Vec::new())]), VecDeque::from([start]));
     while let Some(from) = queue.pop_front() {
-        for (index, shard) in shards.iter().enumerate().filter(|(_, it)| it.location() == from) {
+        for (index, shard) in
+            shards.iter().enumerate().filter(|(_, shard)| shard.location() == from)
+        {
             for (node, (_, to)) in shard.nodes.iter().enumerate() {
                 if !found.contains_key(to) {
                     found.insert(*to, [&found[&from][..], &[(index, node)]].concat());
@@ -112,7 +118,12 @@ mod tests {
         }
         let failovers = plan(&topology, &zones);
         let host = |primary: &Node| {
-            failovers.iter().find(|it| it.from == primary).map_or(primary, |it| it.to).host.clone()
+            failovers
+                .iter()
+                .find(|failover| failover.from == primary)
+                .map_or(primary, |failover| failover.to)
+                .host
+                .clone()
         };
         topology.primaries().map(host).collect()
     }

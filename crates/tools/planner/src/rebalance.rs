@@ -207,8 +207,9 @@ mod tests {
             let topology = cluster(slots);
             let node = topology.nodes().next().unwrap();
             let transfers = drain(&topology, node).unwrap();
-            assert!(transfers.iter().all(|it| it.to.port == 6999 + slots.len() as u16));
-            let moved: crate::Slots = transfers.into_iter().flat_map(|it| it.slots).collect();
+            assert!(transfers.iter().all(|transfer| transfer.to.port == 6999 + slots.len() as u16));
+            let moved: crate::Slots =
+                transfers.into_iter().flat_map(|transfer| transfer.slots).collect();
             assert_eq!(moved, node.slots);
         }
         let alone = cluster(&["0-16383"]);

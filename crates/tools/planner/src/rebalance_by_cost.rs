@@ -49,7 +49,8 @@ fn give_away<'n>(
         let cost = cost(slot);
         // A slot fits if it brings the target closer to its share.
         let fits = |target: &usize| cost < -2 * balances[*target];
-        let targets = (0..primaries.len()).filter(|it| *it != source && primaries[*it].1 > 0.0);
+        let targets =
+            (0..primaries.len()).filter(|target| *target != source && primaries[*target].1 > 0.0);
         let neediest = targets.min_by_key(|target| balances[*target]);
         let Some(target) = current.filter(fits).or(neediest) else { break };
         // A primary that gives away its last slot becomes a replica.
@@ -77,7 +78,7 @@ mod tests {
         let options = RebalanceOptions { weights, use_empty: false, threshold: 2.0 };
         let costs: Vec<u64> = (0..SLOTS).map(cost).collect();
         let mut owned: Vec<Vec<u16>> =
-            topology.nodes().map(|it| it.slots.iter().collect()).collect();
+            topology.nodes().map(|node| node.slots.iter().collect()).collect();
         for Transfer { from, to, slots } in plan(&topology, &options, &costs).unwrap().transfers {
             assert!(slots.iter().all(|slot| from.slots.contains(*slot)));
             owned[usize::from(from.port - 7000)].retain(|slot| slots.binary_search(slot).is_err());

@@ -61,9 +61,8 @@ impl Slots {
 
     /// Formats the set as `0-5460,7000`.
     pub fn plain(&self) -> String {
-        let run = |(first, last): &(u16, u16)| match first == last {
-            true => first.to_string(),
-            false => format!("{first}-{last}"),
+        let run = |(first, last): &(u16, u16)| {
+            if first == last { first.to_string() } else { format!("{first}-{last}") }
         };
         self.runs.iter().map(run).collect::<Vec<_>>().join(",")
     }
@@ -90,9 +89,10 @@ impl fmt::Display for Slots {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (i, (first, last)) in self.runs.iter().enumerate() {
             let comma = if i > 0 { "," } else { "" };
-            match first == last {
-                true => write!(out, "{comma}[{first}]")?,
-                false => write!(out, "{comma}[{first}-{last}]")?,
+            if first == last {
+                write!(out, "{comma}[{first}]")?;
+            } else {
+                write!(out, "{comma}[{first}-{last}]")?;
             }
         }
         Ok(())

@@ -46,7 +46,7 @@ impl Member {
     #[must_use]
     pub fn without(mut self, down: &[Node]) -> Member {
         let is_down = |node: &mut Node| {
-            down.iter().any(|it| it.id == node.id || it.address() == node.address())
+            down.iter().any(|other| other.id == node.id || other.address() == node.address())
         };
         for node in self.others.extract_if(.., is_down) {
             self.known.remove(&node.id);

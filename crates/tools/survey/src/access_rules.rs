@@ -26,10 +26,12 @@ impl AccessRules {
         // A password need not be UTF-8.
         let is_password = |pair: &&[Value]| pair[0].as_bytes() == Some(b"masterauth");
         let password = items(config).chunks_exact(2).find(is_password);
-        let password = password.and_then(|pair| pair[1].as_bytes()).filter(|it| !it.is_empty());
+        let password =
+            password.and_then(|pair| pair[1].as_bytes()).filter(|bytes| !bytes.is_empty());
         AccessRules {
             users: items(list).iter().filter_map(text).filter_map(user).collect(),
-            login: password.map(|it| (name.unwrap_or_else(|| "default".into()), hash_rule(it))),
+            login: password
+                .map(|bytes| (name.unwrap_or_else(|| "default".into()), hash_rule(bytes))),
         }
     }
 
@@ -45,5 +47,7 @@ impl AccessRules {
 }
 
 fn hash_rule(password: &[u8]) -> String {
-    Sha256::digest(password).iter().fold(String::from("#"), |rule, it| format!("{rule}{it:02x}"))
+    Sha256::digest(password)
+        .iter()
+        .fold(String::from("#"), |rule, byte| format!("{rule}{byte:02x}"))
 }

@@ -168,8 +168,10 @@ impl Deployment {
         let mut slots = Vec::new();
         for (from, node) in self.nodes.iter().enumerate() {
             for job in node.reading().iter().flat_map(|reading| &reading.exports) {
-                let to =
-                    self.nodes.iter().position(|it| it.id.as_deref() == job.text("target_node"));
+                let to = self
+                    .nodes
+                    .iter()
+                    .position(|node| node.id.as_deref() == job.text("target_node"));
                 let ranges = job.text("slot_ranges").unwrap_or_default().split(' ');
                 let ranges = ranges.filter_map(|range| {
                     let (first, last) = range.split_once('-')?;
@@ -187,7 +189,7 @@ impl Deployment {
         if needs_one {
             self.check_kind()?;
         }
-        let names: Vec<&str> = self.shards.iter().map(|it| it.name.as_str()).collect();
+        let names: Vec<&str> = self.shards.iter().map(|shard| shard.name.as_str()).collect();
         let (count, names) = (names.len(), names.join(", "));
         let problem = match (master, self.kind) {
             (Some(name), Kind::Sentinel) => {
@@ -258,9 +260,8 @@ impl Deployment {
     pub fn is_syncing(&self, replica: &Node) -> bool {
         let primary = replica.primary.and_then(|primary| self.nodes[primary].reading());
         replica.reading().is_some_and(|own| match own.link() {
-            Some("down") => {
-                primary.is_some_and(|it| it.syncing_replicas().any(|at| replica.is_at(&at)))
-            }
+            Some("down") => primary
+                .is_some_and(|reading| reading.syncing_replicas().any(|at| replica.is_at(&at))),
             link => link == Some("syncing"),
         })
     }
@@ -269,7 +270,8 @@ impl Deployment {
     pub fn is_served(&self, shard: &Shard) -> bool {
         let primary = &self.nodes[shard.primary];
         let accepts = |reading: &Reading| {
-            !reading.is_loading() && reading.info.field("cluster_state").is_none_or(|it| it == "ok")
+            !reading.is_loading()
+                && reading.info.field("cluster_state").is_none_or(|state| state == "ok")
         };
         primary.role == Role::Primary
             && primary.reading().is_some_and(accepts)
@@ -282,7 +284,7 @@ impl Deployment {
         let own = replica.reading().filter(|reading| reading.link() != Some("syncing"))?;
         // The two readings are not simultaneous, and a replica acknowledges only once a second.
         let acknowledged = primary.replicas().find(|(address, _)| replica.is_at(address));
-        let offset = own.info.number("slave_repl_offset").max(acknowledged.map(|it| it.1))?;
+        let offset = own.info.number("slave_repl_offset").max(acknowledged.map(|ack| ack.1))?;
         Some(primary.info.number("master_repl_offset")?.saturating_sub(offset))
     }
 }

@@ -163,8 +163,8 @@ impl Reading {
 
     /// The replicas that a primary's record lists while it does not serve, and so rejects them.
     pub(crate) fn waiting_replicas(&self) -> Vec<Address> {
-        let status =
-            Status::read(&self.info).filter(|it| !it.is_serving && self.primary().is_none());
+        let status = Status::read(&self.info)
+            .filter(|status| !status.is_serving && self.primary().is_none());
         status.map_or(Vec::new(), |status| status.copies.into_iter().skip(1).collect())
     }
 
@@ -186,11 +186,11 @@ impl Deployment {
     /// The lossless mode of a shard according to its primary, or else to the replica with the
     /// newest record. `None` if it is off or unknown, or the shard has no slots.
     pub fn lossless(&self, shard: &Shard) -> Option<Status> {
-        let replicas = || shard.replicas.iter().filter_map(|it| self.nodes[*it].lossless());
+        let replicas = || shard.replicas.iter().filter_map(|index| self.nodes[*index].lossless());
         let primary = self.nodes[shard.primary].lossless();
         let mut status = primary.or_else(|| replicas().max_by_key(|status| status.term))?;
         // A primary cannot see whether its Redis replicas are barred from promotion.
-        let is_read = shard.servers().all(|it| self.nodes[it].reading().is_some());
+        let is_read = shard.servers().all(|index| self.nodes[index].reading().is_some());
         if status.state == State::Unguarded
             && is_read
             && self.asynchronous_candidates(shard).is_empty()
@@ -206,7 +206,7 @@ impl Deployment {
     pub fn lossless_replicas(&self, shard: &Shard) -> Vec<usize> {
         let is_eligible = |index: &usize| {
             let node = &self.nodes[*index];
-            let is_chained = node.primary.is_some_and(|it| shard.replicas.contains(&it));
+            let is_chained = node.primary.is_some_and(|primary| shard.replicas.contains(&primary));
             !is_chained && (node.reading().is_none() || node.lossless().is_some())
         };
         shard.replicas.iter().copied().filter(is_eligible).collect()
@@ -215,7 +215,7 @@ impl Deployment {
     /// Those of them that are missing from this in-sync set.
     pub fn out_of_sync(&self, shard: &Shard, status: &Status) -> Vec<usize> {
         let mut replicas = self.lossless_replicas(shard);
-        replicas.retain(|it| !self.is_in_sync(&self.nodes[*it], status));
+        replicas.retain(|replica| !self.is_in_sync(&self.nodes[*replica], status));
         replicas
     }
 

@@ -29,7 +29,8 @@ impl Access {
 
     /// Whether reading the deployment takes a password or a certificate.
     pub fn is_privileged(&self) -> bool {
-        let has_secret = |it: &Connector| it.credentials.is_some() || it.tls.is_some();
+        let has_secret =
+            |connector: &Connector| connector.credentials.is_some() || connector.tls.is_some();
         has_secret(&self.servers) || has_secret(&self.sentinels)
     }
 

@@ -151,7 +151,7 @@ impl Reading {
             let events = reading.ask(connection, &["EVENTLOG", "GET"])?;
             reading.events = matches!(events, Value::Array(_)).then(|| Record::read_all(&events));
             // An older release has no history, which is no fault.
-            if ErrorReply::of(&events).is_some_and(|it| it.code() == Code::UnknownCommand) {
+            if ErrorReply::of(&events).is_some_and(|error| error.code() == Code::UnknownCommand) {
                 reading.failed.pop();
             }
         }
@@ -187,7 +187,8 @@ impl Reading {
     fn read_config(&mut self, connection: &mut Connection) -> Result<()> {
         let names = directives::all();
         // Redis 6.2 takes only one pattern.
-        let is_old = self.info.field("redis_version").is_some_and(|it| it.starts_with("6."));
+        let is_old =
+            self.info.field("redis_version").is_some_and(|version| version.starts_with("6."));
         let patterns = if is_old { vec!["*"] } else { names.clone() };
         let words = [&["CONFIG", "GET"], &patterns[..]].concat();
         let config = self.ask(connection, &words)?;
@@ -223,7 +224,7 @@ impl Reading {
         }
         // CONFIG RESETSTAT lowers the counters.
         let rate = |now: u64, before| now.saturating_sub(before) as f64 / elapsed.as_secs_f64();
-        let offset = |it: &Reading| it.info.number("master_repl_offset").unwrap_or(0);
+        let offset = |reading: &Reading| reading.info.number("master_repl_offset").unwrap_or(0);
         let is_primary = !self.info.is_replica() && !earlier.info.is_replica();
         let has_run = |commands: &[&str]| self.calls(commands) != earlier.calls(commands);
         let has_migrated = self.is_migrating
@@ -254,7 +255,10 @@ impl Reading {
 
     /// A Sentinel's entry of SENTINEL MASTERS for this name.
     pub fn group(&self, name: &str) -> Option<&Record> {
-        self.groups.iter().map(|group| &group.primary).find(|it| it.text("name") == Some(name))
+        self.groups
+            .iter()
+            .map(|group| &group.primary)
+            .find(|record| record.text("name") == Some(name))
     }
 
     /// Whether a directive keeps a cluster, or else Sentinels, from promoting this replica.
@@ -326,7 +330,8 @@ impl Reading {
 
     /// The node's own line of CLUSTER NODES.
     pub(crate) fn own_line(&self, host: &str) -> Option<planner::Node> {
-        let is_own = |line: &&str| line.split(' ').nth(2).is_some_and(|it| it.contains("myself"));
+        let is_own =
+            |line: &&str| line.split(' ').nth(2).is_some_and(|flags| flags.contains("myself"));
         planner::Node::read(self.cluster_nodes.lines().find(is_own)?, host)
     }
 
@@ -344,7 +349,8 @@ impl Reading {
 
     /// The replicas that are waiting for their snapshot or receiving it.
     pub(crate) fn syncing_replicas(&self) -> impl Iterator<Item = Address> {
-        let is_syncing = |line: &&str| attribute(line, "state").is_some_and(|it| it != "online");
+        let is_syncing =
+            |line: &&str| attribute(line, "state").is_some_and(|state| state != "online");
         self.info.with_prefix("slave").map(|(_, line)| line).filter(is_syncing).filter_map(address)
     }
 
@@ -393,7 +399,7 @@ mod tests {
         assert_eq!((load.commands, load.busy_us, load.written), (50.0, 150.0, Some(2000.0)));
         let mut idle = reading("a", 5000, 0, 0);
         idle.compare_with(&second, interval);
-        assert_eq!(idle.load.map(|it| (it.commands, it.written)), Some((0.0, Some(1600.0))));
+        assert_eq!(idle.load.map(|load| (load.commands, load.written)), Some((0.0, Some(1600.0))));
         let mut restarted = reading("b", 9000, 500, 0);
         restarted.compare_with(&second, interval);
         assert!(restarted.load.is_none());
@@ -410,7 +416,10 @@ mod tests {
                 &format!("cmdstat_{command}:calls=500,usec=1\r\n").repeat(command.len().min(1));
             next.is_migrating = command.is_empty();
             next.compare_with(&steady, interval);
-            assert_eq!(next.load.map(|it| (it.commands, it.written)), Some((1.0, Some(100.0))));
+            assert_eq!(
+                next.load.map(|load| (load.commands, load.written)),
+                Some((1.0, Some(100.0)))
+            );
             next.compare_with(&first, interval);
             assert_eq!(next.load.unwrap().written, None);
         }

@@ -50,7 +50,9 @@ impl Surveyor {
         loop {
             let is_complete = self.collect(deadline);
             let count = self.probes.len();
-            topology::named(&self.seed, &self.samples).into_iter().for_each(|it| self.add(it));
+            for address in topology::named(&self.seed, &self.samples) {
+                self.add(address);
+            }
             if !is_complete || self.probes.len() == count {
                 break;
             }

@@ -49,7 +49,9 @@ pub fn assemble(seed: &Address, samples: &Samples) -> Deployment {
     };
     // Containers on one machine have different addresses.
     for node in &mut deployment.nodes {
-        if let Some(host) = node.latest.as_deref().and_then(|it| it.info.field("deployment_host")) {
+        if let Some(host) =
+            node.latest.as_deref().and_then(|reading| reading.info.field("deployment_host"))
+        {
             node.aliases.push((std::mem::replace(&mut node.host, host.into()), node.address.1));
         }
     }

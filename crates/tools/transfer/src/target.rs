@@ -92,7 +92,9 @@ impl Target {
                 has_diverged,
                 evicted,
             });
-            slots.iter().for_each(|slot| target.owners[usize::from(slot)] = index);
+            for slot in slots.iter() {
+                target.owners[usize::from(slot)] = index;
+            }
         }
         Ok(target)
     }
@@ -224,8 +226,9 @@ impl Target {
     /// Reads strings in database 0.
     pub fn get(&mut self, keys: &[String]) -> Result<Vec<Option<Vec<u8>>>, String> {
         self.check_database(0)?;
-        keys.iter()
-            .for_each(|key| encode(&["GET", key], &mut self.primary(key.as_bytes()).requests));
+        for key in keys {
+            encode(&["GET", key], &mut self.primary(key.as_bytes()).requests);
+        }
         self.primaries.iter_mut().try_for_each(Primary::send)?;
         let read = |key: &String| {
             let peer = self.owner(key);
@@ -380,7 +383,8 @@ impl Primary {
     /// Later requests may overtake this one, until the next flush.
     fn push_pair(&mut self, database: u32, key: &[u8], value: &[u8]) -> Result<(), String> {
         self.select(database)?;
-        [key, value].iter().for_each(|word| put_word(word, &mut self.pairs.1));
+        put_word(key, &mut self.pairs.1);
+        put_word(value, &mut self.pairs.1);
         self.pairs.0 += 1;
         if self.pairs.0 < MAX_PAIRS {
             return Ok(());

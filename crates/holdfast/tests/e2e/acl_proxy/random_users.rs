@@ -4,9 +4,10 @@
 use super::cluster_node;
 use crate::acl::log_in;
 use crate::support::proxy::proxy;
+use crate::support::sentinel::monitor;
 use machine::Rng;
 use testkit::client::Client;
-use testkit::{Program, Server, ServerOptions, ports, wait_for_port, wait_until};
+use testkit::{Server, ports, wait_for_port, wait_until};
 use wire::command::{self, Command, CommandId};
 
 /// These stop a server, take over a connection, wait or connect to other hosts. The nodes of a
@@ -55,7 +56,7 @@ impl Port {
     fn run(&mut self, user: &str, case: &Case) -> (Vec<String>, String) {
         wait_until("the last subscriber has left", || {
             let subscribers = self.admin.line("CLIENT LIST TYPE pubsub");
-            subscribers.lines().all(|it| it.contains("name=sentinel"))
+            subscribers.lines().all(|line| line.contains("name=sentinel"))
         });
         let reset = ["FLUSHALL", "SET 1 5", "SET 2 5", "SET {1}b 5"];
         assert_eq!(self.admin.lines(&reset), ["+OK"; 4]);
@@ -65,7 +66,9 @@ impl Port {
         } else {
             case.lines.iter().map(|line| client.line(line)).collect()
         };
-        if let Some(last) = replies.last_mut().filter(|it| case.varies && !it.starts_with('-')) {
+        if let Some(last) =
+            replies.last_mut().filter(|reply| case.varies && !reply.starts_with('-'))
+        {
             last.clear();
         }
         (replies, self.admin.line("DEBUG DIGEST"))
@@ -79,12 +82,9 @@ fn replies_and_effects_equal_those_of_a_direct_connection() {
     let (embedded, forwarded) = (ports::reserve(), ports::reserve());
     let (node, mut admin) =
         cluster_node(&[&common[..], &["--cluster-proxy-port", &embedded.to_string()]].concat());
-    let config = format!(
-        "sentinel monitor db 127.0.0.1 {} 1\nsentinel proxy-port db {forwarded}\n\
-         sentinel down-after-milliseconds db 600000",
-        server.port
-    );
-    let sentinel = ServerOptions::new(Program::Holdfast).sentinel(&config).start();
+    let more =
+        format!("sentinel proxy-port db {forwarded}\nsentinel down-after-milliseconds db 600000");
+    let sentinel = monitor(&server, 1, &more).start();
     let of_cluster = proxy(&["--cluster", &format!("127.0.0.1:{}", node.port)]);
     let of_sentinel =
         proxy(&["--sentinel", &format!("127.0.0.1:{}", sentinel.port), "--master", "db"]);
@@ -98,14 +98,18 @@ fn replies_and_effects_equal_those_of_a_direct_connection() {
         Port::new("sentinel proxy-port", forwarded, &server),
         Port::new("proxy --sentinel", of_sentinel.port, &server),
     ];
-    proxies.iter().for_each(|port| Client::connect(port.number).ok("SET 1 5"));
+    for port in &proxies {
+        Client::connect(port.number).ok("SET 1 5");
+    }
     let nothing = Case { lines: Vec::new(), is_pipelined: false, varies: false };
     let (_, unchanged) = direct.run("default", &nothing);
 
     for seed in 0..12 {
         let (mut rng, user) = (Rng::new(seed), format!("user{seed}"));
         let rules = format!("ACL SETUSER {user} on >pw {}", random_rules(&mut rng));
-        [&mut direct, &mut direct_node].into_iter().for_each(|it| it.admin.ok(&rules));
+        for port in [&mut direct, &mut direct_node] {
+            port.admin.ok(&rules);
+        }
         for case in cases(seed, &mut rng) {
             let expected = direct.run(&user, &case);
             for port in &mut proxies {

@@ -3,14 +3,14 @@
 use super::preload::Clock;
 use super::{Site, files};
 use crate::support::backup::{at, backup, location, metric, restore, wait_for_archive};
-use std::process::Command;
 use testkit::{Outcome, Process, Server, ports, tree, wait_until};
 
 const HOUR: i64 = 3600;
 const YEAR: i64 = 365 * 24 * HOUR;
 
-fn spawn(site: &Site, command: Command) -> Process {
-    let mut process = site.dir.spawn(command);
+/// Starts `--follow` with this clock, and waits for a snapshot.
+fn follow(site: &Site, clock: &Clock, more: &[&str]) -> Process {
+    let mut process = site.spawn(clock.command(&[]), more);
     process.wait_for_log("Saved").expect("a snapshot");
     process
 }
@@ -23,9 +23,7 @@ fn create(site: &Site, clock: &Clock) {
 #[test]
 fn the_log_continues_when_the_clock_is_set_back() {
     let (site, clock, port) = (Site::new(), Clock::at(HOUR), ports::reserve());
-    let mut command = clock.command(&[]);
-    command.args(site.follow_words(&["--metrics", &at(port)]));
-    let mut follower = spawn(&site, command);
+    let mut follower = follow(&site, &clock, &["--metrics", &at(port)]);
     site.increment();
     clock.set(0);
     follower.wait_for_log("the system clock has been set back").expect("a gap");
@@ -40,9 +38,7 @@ fn the_log_continues_when_the_clock_is_set_back() {
 #[test]
 fn a_log_from_a_clock_that_was_ahead_is_continued_with_the_right_times() {
     let (site, clock) = (Site::new(), Clock::at(YEAR));
-    let mut command = clock.command(&[]);
-    command.args(site.follow_words(&[]));
-    spawn(&site, command).kill();
+    follow(&site, &clock, &[]).kill();
     site.increment();
     let _follower = site.follow(&[]);
     site.increment();
@@ -55,9 +51,7 @@ fn a_log_from_a_clock_that_was_ahead_is_continued_with_the_right_times() {
 #[test]
 fn a_time_that_has_occurred_twice_needs_a_choice() {
     let (site, clock) = (Site::new(), Clock::at(0));
-    let mut command = clock.command(&[]);
-    command.args(site.follow_words(&[]));
-    let follower = spawn(&site, command);
+    let follower = follow(&site, &clock, &[]);
     site.source.client().lines(&["SET count 7", "FLUSHALL"]);
     wait_for_archive(&site.dir);
     clock.set(-HOUR);
@@ -108,9 +102,7 @@ fn the_order_of_an_earlier_release_is_not_trusted_for_a_date_in_the_future() {
 #[test]
 fn no_backup_expires_because_the_clock_jumps() {
     let (site, clock) = (Site::new(), Clock::at(0));
-    let mut command = clock.command(&[]);
-    command.args(site.follow_words(&["--snapshot-every", "1s"]));
-    let mut follower = spawn(&site, command);
+    let mut follower = follow(&site, &clock, &["--snapshot-every", "1s"]);
     let first = files(&site.dir.file("backups/manifests"));
     site.wait_for_snapshots(&follower, 2);
     clock.set(YEAR);

@@ -1,12 +1,12 @@
 //! Backups of clusters: behind a load balancer, with several databases, and after a FLUSHALL.
 
 use super::Site;
-use crate::support::backup::{at, backup, contents, follow, location, populate};
+use crate::support::backup::{at, backup, contents, follow, follow_command, location, populate};
 use crate::support::backup::{restore, wait_for_archive};
 use crate::support::cluster::Up;
 use testkit::client::Client;
+use testkit::wait_until;
 use testkit::{Program, Relay, Server, ServerOptions, TestDir};
-use testkit::{holdfast_command, wait_until};
 
 #[test]
 fn an_address_that_leads_to_another_node_each_time_gives_the_right_data() {
@@ -14,9 +14,9 @@ fn an_address_that_leads_to_another_node_each_time_gives_the_right_data() {
     let proxy = cluster.port + 500;
     let nodes: Vec<u16> = (cluster.port..cluster.port + 6).collect();
     let balancer = Relay::round_robin(&nodes).expect("a relay");
-    nodes
-        .iter()
-        .for_each(|port| Client::connect(*port).ok("CONFIG SET repl-diskless-sync-delay 0"));
+    for port in &nodes {
+        Client::connect(*port).ok("CONFIG SET repl-diskless-sync-delay 0");
+    }
     populate(proxy);
     let expected = contents(proxy);
     for _ in 0..nodes.len() {
@@ -27,8 +27,7 @@ fn an_address_that_leads_to_another_node_each_time_gives_the_right_data() {
     }
     follow(balancer.port, &dir, &[]).kill();
     Client::connect(proxy).lines(&["APPEND key:1 a", "APPEND key:2 b", "APPEND key:3 c"]);
-    let words = ["backup", "create", "--follow", &at(balancer.port), &location(&dir)];
-    let follower = dir.spawn(holdfast_command(&words));
+    let follower = dir.spawn(follow_command(balancer.port, &dir, &[]));
     wait_for_archive(&dir);
     restore(&dir, target.port, &[], 0);
     assert_eq!(contents(target.port), contents(proxy));
@@ -102,8 +101,7 @@ fn a_flushall_of_a_cluster_that_is_read_from_the_backlogs_can_be_undone() {
     populate(proxy);
     let before = contents(proxy);
     (cluster.port..cluster.port + 3).for_each(|port| Client::connect(port).ok("FLUSHALL"));
-    let words = ["backup", "create", "--follow", &at(cluster.port), &location(&site.dir)];
-    let _follower = site.dir.spawn(holdfast_command(&words));
+    let _follower = site.dir.spawn(follow_command(cluster.port, &site.dir, &[]));
     wait_for_archive(&site.dir);
     let times = site.undo_times();
     assert_eq!(times.len(), 3);

@@ -2,7 +2,8 @@
 
 use super::preload::{FileFault, INJECTED};
 use super::{Site, copy, files};
-use crate::support::backup::{at, backup, location, restore, wait_for_archive};
+use crate::support::backup::{at, backup, follow_command, location, restore, wait_for_archive};
+use crate::tools::every_request;
 use std::fs;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use testkit::{Fault, Faults, Outcome, Process, TestDir, holdfast_command, wait_until};
@@ -83,15 +84,11 @@ fn each_request_of_create_fails() {
     let (site, faults) = (populated(), Faults::default());
     let relay = faults.relay(site.source.port).expect("a relay");
     for fault in FAULTS {
-        faults.sweep(
-            fault,
-            |_| true,
-            |round| {
-                prepare_create(&site);
-                let words = ["backup", "create", &at(relay.port), &location(&site.dir)];
-                check_create(&site, &round.run(|| Outcome::of(&mut holdfast_command(&words))));
-            },
-        );
+        faults.sweep(fault, every_request, |round| {
+            prepare_create(&site);
+            let words = ["backup", "create", &at(relay.port), &location(&site.dir)];
+            check_create(&site, &round.run(|| Outcome::of(&mut holdfast_command(&words))));
+        });
     }
 }
 
@@ -149,14 +146,10 @@ fn each_request_of_restore_fails() {
     let relay = faults.relay(site.target.port).expect("a relay");
     let words = ["backup", "restore", "--replace", "--yes", &location(&site.dir), &at(relay.port)];
     for fault in FAULTS {
-        faults.sweep(
-            fault,
-            |_| true,
-            |round| {
-                prepare_restore(&site);
-                check_restore(&site, &round.run(|| Outcome::of(&mut holdfast_command(&words))));
-            },
-        );
+        faults.sweep(fault, every_request, |round| {
+            prepare_restore(&site);
+            check_restore(&site, &round.run(|| Outcome::of(&mut holdfast_command(&words))));
+        });
     }
 }
 
@@ -221,8 +214,7 @@ fn each_request_of_follow_fails() {
                 !request.starts_with("REPLCONF ACK")
                     && (!is_poll || polls.fetch_add(1, Relaxed) < 9)
             });
-            let words = ["backup", "create", "--follow", &at(relay.port), &location(&site.dir)];
-            let mut follower = site.dir.spawn(holdfast_command(&words));
+            let mut follower = site.dir.spawn(follow_command(relay.port, &site.dir, &[]));
             run_until_saved(site, &mut follower);
             let failed = faults.clear();
             println!("{fault:?} at request {index}: {failed:?}");
@@ -236,9 +228,7 @@ fn each_request_of_follow_fails() {
 fn each_file_operation_of_follow_fails() {
     for fault in [FileFault::Error, FileFault::Kill] {
         sweep(|site, index| {
-            let mut command = fault.command(&location(&site.dir), index, &[]);
-            command.args(site.follow_words(&[]));
-            let mut follower = site.dir.spawn(command);
+            let mut follower = site.spawn(fault.command(&location(&site.dir), index, &[]), &[]);
             run_until_saved(site, &mut follower);
             let is_injected = follower.log().contains(INJECTED);
             // A supervisor restarts it, and no later operation fails.
@@ -254,9 +244,8 @@ fn each_deletion_of_an_old_file_fails() {
     let options = ["--snapshot-every", "1s", "--keep", "1s"];
     for fault in [FileFault::DeletionError, FileFault::DeletionKill] {
         sweep(|site, index| {
-            let mut command = fault.command(&location(&site.dir), index, &[]);
-            command.args(site.follow_words(&options));
-            let mut follower = site.dir.spawn(command);
+            let mut follower =
+                site.spawn(fault.command(&location(&site.dir), index, &[]), &options);
             run_until_saved(site, &mut follower);
             let is_own = |file: &std::path::PathBuf| !file.to_string_lossy().contains('#');
             let first: Vec<_> =

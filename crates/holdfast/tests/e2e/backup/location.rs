@@ -3,7 +3,7 @@
 use super::{Site, files};
 use crate::support::backup::{at, backup, location, metric, restore, wait_for_archive};
 use std::fs;
-use testkit::{ports, tree, wait_until};
+use testkit::{Process, ports, tree, wait_until};
 
 #[test]
 fn other_files_are_neither_deleted_nor_in_the_way() {
@@ -72,7 +72,7 @@ fn the_log_of_another_location_is_not_replayed() {
     let mut followers = [site.follow(&[]), other.follow(&[])];
     other.increment();
     wait_for_archive(&other.dir);
-    followers.iter_mut().for_each(|follower| follower.kill());
+    followers.iter_mut().for_each(Process::kill);
     let fixture = tree::root().join("crates/holdfast/tests/fixtures/backup-1");
     let earlier_release = Site::new();
     super::copy(&fixture, &earlier_release.dir.file("backups"));

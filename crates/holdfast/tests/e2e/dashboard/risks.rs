@@ -1,17 +1,17 @@
 //! Risks that `doctor` and the dashboard find in what real servers report.
 
 use crate::acl::log_in;
-use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
 use crate::support::dashboard::{column, doctor, local};
-use testkit::{Program, Server, ServerOptions};
+use crate::support::replication::replica_of;
+use crate::support::shard::node;
+use testkit::{Program, Server};
 
 #[test]
 fn users_and_passwords_that_would_fail_later_are_found() {
     let secure = ["--requirepass", "pw", "--masterauth", "pw", "--repl-diskless-sync-delay", "0"];
     let primary = Server::with(&secure);
-    let port = primary.port.to_string();
-    let replica = Server::with(&[&secure[..], &["--replicaof", "127.0.0.1", &port]].concat());
-    let [mut first, mut second] = [&primary, &replica].map(|it| log_in(it.port, "default"));
+    let replica = replica_of(&primary, &secure);
+    let [mut first, mut second] = [&primary, &replica].map(|server| log_in(server.port, "default"));
     second.wait_for_info("master_link_status", "up");
     let findings = || {
         let (_, report) = doctor(primary.port, &["-a", "pw"]);
@@ -33,10 +33,8 @@ fn users_and_passwords_that_would_fail_later_are_found() {
 
 #[test]
 fn keys_in_slots_that_a_node_does_not_own_are_logged_and_found() {
-    let mut server =
-        ServerOptions::new(Program::Holdfast).cluster_node(LONG_NODE_TIMEOUT_MS).start();
+    let mut server = node(Program::Holdfast, "0 16383", &[]);
     let mut client = server.client();
-    client.ok("CLUSTER ADDSLOTSRANGE 0 16383");
     client.repeat_until("MSET {b}1 1 {b}2 2", "+OK");
     client.ok("SET c 1");
     assert!(!client.line("CLUSTER INFO").contains("unowned"));

@@ -1,8 +1,9 @@
 //! A planned failover does not choose a replica whose `maxmemory` would evict the keys.
 
-use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
+use crate::support::replication::replica_of;
 use crate::support::sentinel::SentinelGroup;
-use testkit::{Program, Server, ServerOptions, until, wait_until};
+use crate::support::shard::{add_replica, node};
+use testkit::{Program, Server, until, wait_until};
 
 const KEYS: i64 = 4000;
 
@@ -31,8 +32,7 @@ fn expect_successor(replicas: &[Server], large: usize) {
 fn failover_prefers_the_replica_with_enough_memory() {
     for small in 0..2 {
         let primary = Server::start();
-        let port = primary.port.to_string();
-        let replicas = [(); 2].map(|()| Server::with(&["--replicaof", "127.0.0.1", &port]));
+        let replicas = [(); 2].map(|()| replica_of(&primary, &[]));
         populate_and_shrink(&primary, &replicas[small]);
         primary.client().ok("FAILOVER");
         expect_successor(&replicas, 1 - small);
@@ -41,16 +41,11 @@ fn failover_prefers_the_replica_with_enough_memory() {
 
 #[test]
 fn a_stopping_cluster_primary_prefers_the_replica_with_enough_memory() {
-    let node = || ServerOptions::new(Program::Holdfast).cluster_node(LONG_NODE_TIMEOUT_MS).start();
-    let (mut primary, mut replicas) = (node(), [node(), node()]);
+    let mut primary = node(Program::Holdfast, "0 16383", &[]);
+    let mut replicas = [(); 2].map(|()| add_replica(&primary, Program::Holdfast, &[]));
     // Among equal replicas, the primary would choose the one with the highest ID.
     replicas.sort_by_key(|replica| replica.client().line("CLUSTER MYID"));
-    primary.client().ok("CLUSTER ADDSLOTSRANGE 0 16383");
-    let id = primary.client().line("CLUSTER MYID");
-    for replica in &replicas {
-        replica.client().ok(&format!("CLUSTER MEET 127.0.0.1 {}", primary.port));
-        replica.client().repeat_until(&format!("CLUSTER REPLICATE {id}"), "+OK");
-    }
+
     primary.client().wait_for_text("CLUSTER INFO", "cluster_state:ok");
     populate_and_shrink(&primary, &replicas[1]);
     primary.shut_down(&mut primary.client(), "SHUTDOWN FAILOVER").expect("it exits");

@@ -1,6 +1,6 @@
 //! Each request of `mirror`, `mirror switch` and `mirror promote` fails in turn.
 
-use super::{mirror, source, standby, start};
+use super::{copy, mirror, standby, start};
 use crate::support::backup::at;
 use std::fs;
 use testkit::{Fault, Faults, Outcome, Server, TestDir, holdfast_command, wait_until};
@@ -26,7 +26,7 @@ fn attempt(words: &[&str]) -> Outcome {
 }
 
 fn mirror_survives(fault: Fault) {
-    let (source, target, faults) = (source(), standby(), Faults::default());
+    let (source, target, faults) = (Server::with(&[]), standby(), Faults::default());
     let relay = faults.relay(target.port).expect("a relay");
     let (mut writer, mut reader) = (source.client(), target.client());
     writer.lines(&["RPUSH list a b", "SELECT 3", "SET other 1", "SELECT 0"]);
@@ -71,7 +71,7 @@ fn a_mirror_can_be_killed_before_each_request() {
 
 #[test]
 fn a_mirror_survives_each_failed_request_to_its_source() {
-    let (source, target, faults) = (source(), standby(), Faults::default());
+    let (source, target, faults) = (Server::with(&[]), standby(), Faults::default());
     let relay = faults.relay(source.port).expect("a relay");
     let (mut writer, mut reader) = (source.client(), target.client());
     // The polls and acknowledgements have no end.
@@ -102,7 +102,7 @@ fn a_mirror_survives_each_failed_request_to_its_source() {
 
 #[test]
 fn a_mirror_that_cannot_write_its_files_leaves_the_target_as_it_is() {
-    let (source, target) = (source(), standby());
+    let (source, target) = (Server::with(&[]), standby());
     source.client().ok("SET new 1");
     for name in ["mirror", "log", "snapshots", "manifests"] {
         reset(&target, &["SET old 1"]);
@@ -124,15 +124,14 @@ fn a_mirror_that_cannot_write_its_files_leaves_the_target_as_it_is() {
 }
 
 fn switch_survives(fault: Fault) {
-    let (source, target, faults) = (source(), standby(), Faults::default());
+    let (source, target, faults) = (Server::with(&[]), standby(), Faults::default());
     let relays = [&source, &target].map(|server| faults.relay(server.port).expect("a relay"));
     let [from, to] = relays.each_ref().map(|relay| at(relay.port));
     faults.sweep(fault, is_relevant, |round| {
         reset(&target, &[]);
         source.client().ok("CONFIG SET standby no");
         let dir = TestDir::new();
-        let mut process = start(&dir, [source.port, target.port], &[]);
-        process.wait_for_log("The target has").expect("a copy");
+        let _process = copy(&dir, [source.port, target.port], &[]);
         let count = source.client().integer("INCR count").to_string();
         let first = round.run(|| attempt(&["switch", &from, &to]));
         assert!(!(accepts_writes(&source) && accepts_writes(&target)), "{}", first.text());

@@ -1,17 +1,11 @@
 //! A new copy replaces the target's data only if the source still has that data.
 
-use super::{mirror, source, standby, start};
+use super::{copy, mirror, standby, start};
 use crate::support::backup::{at, contents, populate};
+use crate::support::replication::replicate_from;
 use testkit::{Process, Relay, Server, TestDir, until};
 
 const REFUSAL: &str = "restart the mirror with --confirm-loss ";
-
-/// Starts a mirror, and waits for its first copy.
-fn copy(dir: &TestDir, ports: [u16; 2], more: &[&str]) -> Process {
-    let mut process = start(dir, ports, more);
-    process.wait_for_log("The target has").expect("a copy");
-    process
-}
 
 /// Waits until the mirror refuses to replace the target's data, and returns the ID to confirm.
 fn refusal(process: &Process) -> String {
@@ -24,7 +18,7 @@ fn refusal(process: &Process) -> String {
 
 #[test]
 fn a_source_that_restarts_empty_leaves_the_target_to_be_promoted() {
-    let (mut source, target, dir) = (source(), standby(), TestDir::new());
+    let (mut source, target, dir) = (Server::with(&[]), standby(), TestDir::new());
     populate(source.port);
     let expected = contents(source.port);
     let mut process = copy(&dir, [source.port, target.port], &["--replace"]);
@@ -39,7 +33,7 @@ fn a_source_that_restarts_empty_leaves_the_target_to_be_promoted() {
 
 #[test]
 fn a_rolled_back_source_needs_a_confirmation_of_exactly_that_loss() {
-    let (mut source, target, dir) = (source(), standby(), TestDir::new());
+    let (mut source, target, dir) = (Server::with(&[]), standby(), TestDir::new());
     let ports = [source.port, target.port];
     source.client().ok("SET saved 1");
     let process = copy(&dir, ports, &[]);
@@ -67,7 +61,8 @@ fn a_rolled_back_source_needs_a_confirmation_of_exactly_that_loss() {
 
 #[test]
 fn an_address_that_leads_to_another_deployment_is_not_copied() {
-    let (source, other, target, dir) = (source(), source(), standby(), TestDir::new());
+    let (source, other, target, dir) =
+        (Server::with(&[]), Server::with(&[]), standby(), TestDir::new());
     source.client().ok("SET own 1");
     other.client().lines(&["SET foreign 1", "SET more 1"]);
     let relay = Relay::to(source.port).expect("a relay");
@@ -88,8 +83,7 @@ fn a_gap_in_the_same_history_causes_a_new_copy_also_after_a_failover() {
     let small_backlog = ["--repl-diskless-sync-delay", "0", "--repl-backlog-size", "16384"];
     let (source, replica) = (Server::with(&small_backlog), Server::with(&small_backlog));
     let (target, dir) = (standby(), TestDir::new());
-    replica.client().ok(&format!("REPLICAOF 127.0.0.1 {}", source.port));
-    replica.client().wait_for_info("master_link_status", "up");
+    replicate_from(&replica, source.port);
     source.client().ok("SET old 1");
     drop(copy(&dir, [source.port, target.port], &[]));
 
@@ -105,7 +99,7 @@ fn a_gap_in_the_same_history_causes_a_new_copy_also_after_a_failover() {
 
 #[test]
 fn a_target_that_has_lost_its_data_gets_a_new_copy() {
-    let (source, mut target, dir) = (source(), standby(), TestDir::new());
+    let (source, mut target, dir) = (Server::with(&[]), standby(), TestDir::new());
     source.client().ok("SET key 1");
     let _process = copy(&dir, [source.port, target.port], &[]);
     target.restart();

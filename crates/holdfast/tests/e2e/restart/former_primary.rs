@@ -1,14 +1,12 @@
 //! A primary that was replaced has the last copy, because its successor has lost its files.
 
-use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
+use crate::support::replication::{linked, replica_of};
+use crate::support::shard::{add_replica, node};
 use rustix::process::Signal;
 use std::fs;
-use testkit::{Program, Server, ServerOptions, wait_until};
+use testkit::{Program, Server, wait_until};
 
-fn cluster_node() -> Server {
-    let options = ServerOptions::new(Program::Holdfast).cluster_node(LONG_NODE_TIMEOUT_MS);
-    options.args(&["--save", "3600 1"]).start()
-}
+const SAVING: [&str; 2] = ["--save", "3600 1"];
 
 fn terminate(server: &mut Server) {
     server.process.signal(Signal::TERM);
@@ -17,27 +15,18 @@ fn terminate(server: &mut Server) {
 
 /// A primary with all slots and a key.
 fn lone_primary(key: &str) -> Server {
-    let server = cluster_node();
-    server.client().ok("CLUSTER ADDSLOTSRANGE 0 16383");
+    let server = node(Program::Holdfast, "0 16383", &SAVING);
     server.client().repeat_until(&format!("SET {key} yes"), "+OK");
     server
 }
 
-fn meet(server: &Server, other: &Server) {
-    server.client().ok(&format!("CLUSTER MEET 127.0.0.1 {}", other.port));
-}
-
 /// A stopped shard whose second node has replaced the first, and has then lost its dump.
 fn replaced_and_emptied() -> [Server; 2] {
-    let (mut former, mut successor) = (lone_primary("old"), cluster_node());
-    meet(&successor, &former);
-    let id = former.client().line("CLUSTER MYID");
-    successor.client().repeat_until(&format!("CLUSTER REPLICATE {id}"), "+OK");
+    let mut former = lone_primary("old");
+    let mut successor = add_replica(&former, Program::Holdfast, &SAVING);
     successor.client().repeat_until("DBSIZE", ":1");
-    former.client().wait_for_text("CLUSTER NODES", "slave");
-    successor
-        .client()
-        .repeat_until("CLUSTER MYSHARDID", &former.client().line("CLUSTER MYSHARDID"));
+    let shard = former.client().line("CLUSTER MYSHARDID");
+    successor.client().repeat_until("CLUSTER MYSHARDID", &shard);
     terminate(&mut former);
     successor.client().ok("CLUSTER FAILOVER TAKEOVER");
     successor.client().wait_for_info("role", "master");
@@ -67,8 +56,8 @@ fn a_cluster_primary_without_files_copies_a_backup_on_the_former_primary() {
     for has_replica in [false, true] {
         let source = Server::start();
         let _replica = has_replica.then(|| {
-            let replica = Server::with(&["--replicaof", "127.0.0.1", &source.port.to_string()]);
-            replica.client().wait_for_info("master_link_status", "up");
+            let replica = replica_of(&source, &[]);
+            linked(&replica);
             replica
         });
         source.client().lines(&["SET restored yes", "SAVE"]);
@@ -81,7 +70,7 @@ fn a_cluster_primary_without_files_copies_a_backup_on_the_former_primary() {
 #[test]
 fn a_primary_that_loses_its_slots_to_another_cluster_keeps_its_keys_in_a_file() {
     let servers = [lone_primary("first"), lone_primary("second")];
-    meet(&servers[0], &servers[1]);
+    servers[0].client().ok(&format!("CLUSTER MEET 127.0.0.1 {}", servers[1].port));
     let is_replica = |server: &&Server| server.client().info("role") == "slave";
     let loser = testkit::until("one is a replica", || servers.iter().find(is_replica));
     loser.client().wait_for_info("master_link_status", "up");
@@ -94,7 +83,7 @@ fn a_primary_that_loses_its_slots_to_another_cluster_keeps_its_keys_in_a_file() 
 #[test]
 fn a_former_primary_saves_its_keys_before_a_sentinel_points_it_to_an_empty_server() {
     let (former, empty) = (Server::start(), Server::start());
-    let replica = Server::with(&["--replicaof", "127.0.0.1", &former.port.to_string()]);
+    let replica = replica_of(&former, &[]);
     former.client().ok("SET old yes");
     replica.client().repeat_until("DBSIZE", ":1");
     drop(replica);

@@ -1,5 +1,6 @@
 //! The requests of each command that changes a cluster fail in turn.
 
+use super::every_request;
 use crate::support::admin::Nodes;
 use crate::support::backup::at;
 use crate::support::proxy::{pool_config, start_pool};
@@ -9,6 +10,11 @@ use testkit::{Fault, Faults, Program, Relay, Server, TestDir, holdfast_command, 
 const KEYS: [&str; 3] = ["{06S}a", "{06S}b", "{06S}c"];
 /// These commands stop at the first error, so the other faults would repeat the same cases.
 const FAULTS: [Fault; 2] = [Fault::ErrorReply, Fault::CloseAfter];
+
+/// The tools repeat CLUSTER NODES until the nodes agree.
+fn is_not_a_poll(request: &str) -> bool {
+    request != "CLUSTER NODES"
+}
 
 /// Nodes that announce the ports of relays, so that all requests to them can fail.
 struct Cluster {
@@ -95,7 +101,7 @@ impl Cluster {
 #[test]
 fn a_reshard_key_by_key_loses_no_key() {
     let cluster = Cluster::start(3);
-    cluster.sweep_moves(|_| true, |from, to| cluster.reshard(from, to) + " --key-by-key");
+    cluster.sweep_moves(every_request, |from, to| cluster.reshard(from, to) + " --key-by-key");
 }
 
 #[test]
@@ -112,16 +118,13 @@ fn an_atomic_reshard_loses_no_key() {
 fn a_fix_of_an_interrupted_migration_loses_no_key() {
     let cluster = Cluster::start(3);
     let nodes = &cluster.nodes;
-    cluster.sweep_moves(
-        |request| request != "CLUSTER NODES",
-        |from, to| {
-            nodes.query(to, &format!("CLUSTER SETSLOT 0 IMPORTING {}", nodes.id(from)));
-            nodes.query(from, &format!("CLUSTER SETSLOT 0 MIGRATING {}", nodes.id(to)));
-            let copy = format!("MIGRATE 127.0.0.1 {} {} 0 60000 COPY", nodes.port + to, KEYS[0]);
-            assert_eq!(nodes.query(from, &copy), "+OK");
-            format!("fix --yes {}", cluster.at(0))
-        },
-    );
+    cluster.sweep_moves(is_not_a_poll, |from, to| {
+        nodes.query(to, &format!("CLUSTER SETSLOT 0 IMPORTING {}", nodes.id(from)));
+        nodes.query(from, &format!("CLUSTER SETSLOT 0 MIGRATING {}", nodes.id(to)));
+        let copy = format!("MIGRATE 127.0.0.1 {} {} 0 60000 COPY", nodes.port + to, KEYS[0]);
+        assert_eq!(nodes.query(from, &copy), "+OK");
+        format!("fix --yes {}", cluster.at(0))
+    });
 }
 
 #[test]
@@ -129,27 +132,21 @@ fn fix_deletes_a_stray_key_only_if_the_owner_has_it() {
     let cluster = Cluster::start(3);
     let (nodes, key) = (&cluster.nodes, KEYS[0]);
     let fix = format!("fix --search-multiple-owners {}", cluster.at(0));
-    cluster.faults.sweep(
-        Fault::ErrorReply,
-        |request| request.starts_with("RESTORE"),
-        |round| {
-            // The other node has all keys, and the owner only one of them.
-            let (owner, other) = cluster.owner_and_other();
-            nodes.query(other, &format!("CLUSTER SETSLOT 0 IMPORTING {}", nodes.id(owner)));
-            for key in KEYS {
-                nodes.query(
-                    owner,
-                    &format!("MIGRATE 127.0.0.1 {} {key} 0 60000", nodes.port + other),
-                );
-            }
-            nodes.query(other, "CLUSTER SETSLOT 0 STABLE");
-            nodes.query(owner, &format!("SET {key} {key}"));
-            if round.run(|| nodes.tool(&fix)).0 != 0 {
-                nodes.expect(0, &fix, "");
-            }
-            cluster.owner_and_other();
-        },
-    );
+    let is_restore = |request: &str| request.starts_with("RESTORE");
+    cluster.faults.sweep(Fault::ErrorReply, is_restore, |round| {
+        // The other node has all keys, and the owner only one of them.
+        let (owner, other) = cluster.owner_and_other();
+        nodes.query(other, &format!("CLUSTER SETSLOT 0 IMPORTING {}", nodes.id(owner)));
+        for key in KEYS {
+            nodes.query(owner, &format!("MIGRATE 127.0.0.1 {} {key} 0 60000", nodes.port + other));
+        }
+        nodes.query(other, "CLUSTER SETSLOT 0 STABLE");
+        nodes.query(owner, &format!("SET {key} {key}"));
+        if round.run(|| nodes.tool(&fix)).0 != 0 {
+            nodes.expect(0, &fix, "");
+        }
+        cluster.owner_and_other();
+    });
 }
 
 #[test]
@@ -158,18 +155,14 @@ fn an_import_loses_no_key() {
     let relay = cluster.faults.relay(source.port).expect("a relay");
     let import = format!("import {} --from {} --replace", cluster.at(0), at(relay.port));
     for fault in FAULTS {
-        cluster.faults.sweep(
-            fault,
-            |request| request != "CLUSTER NODES",
-            |round| {
-                cluster.nodes.query(0, "FLUSHALL");
-                source.client().lines(&KEYS.map(|key| format!("SET {key} {key}")));
-                if round.run(|| cluster.nodes.tool(&import)).0 != 0 {
-                    cluster.nodes.expect(0, &import, "");
-                }
-                assert_eq!(cluster.owner_and_other().0, 0);
-            },
-        );
+        cluster.faults.sweep(fault, is_not_a_poll, |round| {
+            cluster.nodes.query(0, "FLUSHALL");
+            source.client().lines(&KEYS.map(|key| format!("SET {key} {key}")));
+            if round.run(|| cluster.nodes.tool(&import)).0 != 0 {
+                cluster.nodes.expect(0, &import, "");
+            }
+            assert_eq!(cluster.owner_and_other().0, 0);
+        });
     }
 }
 
@@ -178,7 +171,7 @@ fn a_live_import_loses_no_key() {
     let (cluster, source) = (Cluster::start(3), Server::with(&["--repl-diskless-sync-delay", "0"]));
     let (nodes, relay) = (&cluster.nodes, cluster.faults.relay(source.port).expect("a relay"));
     let setting = format!("cluster: {}", nodes.at(0));
-    let is_counted = |request: &str| request != "CLUSTER NODES" && !request.contains(" ACK ");
+    let is_counted = |request: &str| is_not_a_poll(request) && !request.contains(" ACK ");
     for fault in FAULTS {
         cluster.faults.sweep(fault, is_counted, |round| {
             cluster.on_each_node("FLUSHALL");

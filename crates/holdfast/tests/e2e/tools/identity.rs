@@ -2,6 +2,7 @@
 
 use crate::support::admin::Nodes;
 use crate::support::backup::{at, backup, location};
+use crate::support::replication::replicate_from;
 use std::fs;
 use testkit::{Outcome, Program, Relay, Server, TestDir, holdfast_command};
 
@@ -37,8 +38,7 @@ fn a_promotion_through_a_load_balancer_reaches_every_server() {
     let servers =
         [(); 3].map(|()| Server::with(&["--standby", "yes", "--repl-diskless-sync-delay", "0"]));
     for replica in &servers[1..] {
-        replica.client().ok(&format!("REPLICAOF 127.0.0.1 {}", servers[0].port));
-        replica.client().wait_for_info("master_link_status", "up");
+        replicate_from(replica, servers[0].port);
     }
     let relay = Relay::round_robin(&servers.each_ref().map(|server| server.port)).expect("a relay");
     let promote = ["mirror", "promote", "--force", &at(relay.port)];

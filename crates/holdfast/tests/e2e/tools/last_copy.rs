@@ -32,11 +32,8 @@ fn a_backup_without_a_shard_is_a_failure() {
         nodes.query(index, "CONFIG SET repl-diskless-sync-delay 0");
     }
     nodes.nodes[2].process.kill();
-    nodes.expect(
-        1,
-        &format!("backup {} {}", nodes.at(0), location(&dir)),
-        "lacks slots 10923-16383",
-    );
+    let backup = format!("backup {} {}", nodes.at(0), location(&dir));
+    nodes.expect(1, &backup, "lacks slots 10923-16383");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! `holdfast scale`, and what `doctor` says about its result.
 
 use crate::support::backup::at;
+use crate::tools::every_request;
 use std::fs;
 use testkit::{Fault, Faults, Outcome, Program, Relay, Server, ServerOptions};
 use testkit::{holdfast_command, ports, until};
@@ -41,17 +42,15 @@ fn only_in_fails_without_an_answer() {
 #[test]
 fn no_failed_request_makes_only_in_skip_its_work() {
     let (servers, faults) = (replica_set(3), Faults::default());
-    servers.iter().for_each(|server| server.client().ok("CONFIG SET deployment-replicas 9"));
+    for server in &servers {
+        server.client().ok("CONFIG SET deployment-replicas 9");
+    }
     let seed = at(faults.relay(servers[0].port).expect("a relay").port);
     for fault in Fault::ALL {
         // Six servers are fewer than are declared, and more than there are.
-        faults.sweep(
-            fault,
-            |_| true,
-            |round| {
-                round.run(|| scale(&seed, "5", &["--only-in"])).assert_code(1);
-            },
-        );
+        faults.sweep(fault, every_request, |round| {
+            round.run(|| scale(&seed, "5", &["--only-in"])).assert_code(1);
+        });
     }
 }
 

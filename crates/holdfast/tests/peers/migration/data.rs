@@ -52,9 +52,10 @@ fn contents(server: &Server, is_old: bool) -> BTreeMap<String, String> {
             continue;
         }
         for key in items(client.ask(&["KEYS", "*"])).iter().map(show) {
-            let expiry = match is_old {
-                true => client.integer(&format!("PTTL {key}")).signum(),
-                false => client.integer(&format!("PEXPIRETIME {key}")),
+            let expiry = if is_old {
+                client.integer(&format!("PTTL {key}")).signum()
+            } else {
+                client.integer(&format!("PEXPIRETIME {key}"))
             };
             all.insert(format!("{db} {key}"), format!("{} {expiry}", value(&mut client, &key)));
         }
@@ -95,7 +96,9 @@ fn stream(client: &mut Client, key: &str) -> String {
     let mut text = client.line(&format!("XRANGE {key} - +"));
     let info = items(client.ask(&["XINFO", "STREAM", key]));
     text.extend(
-        info.chunks(2).filter(|it| show(&it[0]) == "last-generated-id").map(|it| show(&it[1])),
+        info.chunks(2)
+            .filter(|pair| show(&pair[0]) == "last-generated-id")
+            .map(|pair| show(&pair[1])),
     );
     for group in items(client.ask(&["XINFO", "GROUPS", key])).into_iter().map(items) {
         // The name, the numbers of consumers and pending entries, and the last delivered ID.

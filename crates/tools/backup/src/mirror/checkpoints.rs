@@ -30,7 +30,7 @@ impl Checkpoint {
     }
 
     fn parse(bytes: &[u8]) -> Option<Self> {
-        let mut numbers = str::from_utf8(bytes).ok()?.split(':').map(|it| it.parse().ok());
+        let mut numbers = str::from_utf8(bytes).ok()?.split(':').map(|part| part.parse().ok());
         let mut next = || numbers.next().flatten();
         let (log, generation) = (u32::try_from(next()?).ok()?, next()?);
         Some(Checkpoint { log, generation, next: Position { segment: next()?, index: next()? } })

@@ -117,7 +117,7 @@ impl<'s> Standby<'s> {
     /// Succeeds when the target has been promoted.
     fn connect(&mut self) -> Result<()> {
         let primaries = self.seed.primaries()?;
-        if let Some(primary) = primaries.all.iter().find(|it| !it.is_standby()) {
+        if let Some(primary) = primaries.all.iter().find(|primary| !primary.is_standby()) {
             if self.has_connected && promote::is_promoted(self.seed) {
                 return Ok(());
             }
@@ -203,15 +203,16 @@ impl<'s> Standby<'s> {
     /// Replaces the target's data with a backup, and the log up to its last snapshot.
     fn load(&mut self, session: &mut Session, primaries: &Primaries, proof: &Proof) -> Result<()> {
         let (archive, generation) = (&self.follower.archive, session.checkpoint.generation);
-        let manifest = match self.backup.take().filter(|it| it.generation == Some(generation)) {
-            Some(manifest) => manifest,
-            None => self.follower.snapshot()?.1,
-        };
+        let manifest =
+            match self.backup.take().filter(|backup| backup.generation == Some(generation)) {
+                Some(manifest) => manifest,
+                None => self.follower.snapshot()?.1,
+            };
         let manifest = &*self.backup.insert(manifest);
         let (first, last) = manifest.positions();
-        let state = self
-            .follower
-            .wait_until(|it| it.confirmed >= last.segment || it.generation != generation)?;
+        let state = self.follower.wait_until(|state| {
+            state.confirmed >= last.segment || state.generation != generation
+        })?;
         if state.generation != generation {
             return Err(Error::refused("the log has a gap"));
         }
@@ -228,7 +229,7 @@ impl<'s> Standby<'s> {
         manifest
             .shards
             .iter()
-            .try_for_each(|it| replay.load((archive, it), &mut session.target, &progress))?;
+            .try_for_each(|shard| replay.load((archive, shard), &mut session.target, &progress))?;
         for number in first.segment..=last.segment {
             archive.segment(number)?.for_each(|entry| {
                 replay.steps(entry, |step| match step {
@@ -251,7 +252,7 @@ impl<'s> Standby<'s> {
         loop {
             let state = self
                 .follower
-                .wait_until(|it| it.confirmed >= number || it.generation != generation)?;
+                .wait_until(|state| state.confirmed >= number || state.generation != generation)?;
             if state.generation != generation {
                 return Err(Error::refused("the log has a gap, so the target needs a new copy"));
             }

@@ -91,7 +91,9 @@ impl Contents {
             }
             Ok(part)
         })?;
-        parts.into_iter().for_each(|part| contents.add(part));
+        for part in parts {
+            contents.add(part);
+        }
         Ok(contents)
     }
 

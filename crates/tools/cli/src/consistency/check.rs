@@ -74,7 +74,9 @@ pub fn run(options: &Options) -> Result<bool, Error> {
         }
     }
     counts.stop.store(true, Ordering::Relaxed);
-    threads.into_iter().for_each(|thread| drop(thread.join()));
+    for thread in threads {
+        drop(thread.join());
+    }
     report(&counts, options.json);
     if Counts::get(&counts.writes) == 0 {
         return Err("inconclusive: no write succeeded; see the reported errors".into());

@@ -72,9 +72,9 @@ fn complain(error: &str) {
 fn last(client: &mut ClusterClient) -> Result<u64, String> {
     match client.query(LAST, &[b"GET", LAST]).map_err(|error| error.cause())? {
         Value::Null => Ok(0),
-        other => {
-            text(&other).and_then(|it| it.parse().ok()).ok_or("__last__ is not a number".into())
-        }
+        other => text(&other)
+            .and_then(|digits| digits.parse().ok())
+            .ok_or("__last__ is not a number".into()),
     }
 }
 

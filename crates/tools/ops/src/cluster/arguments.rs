@@ -221,9 +221,10 @@ impl CommandLine {
                     return Err(unknown(word).into());
                 }
             }
-            match order.subcommand.is_empty() {
-                true => order.subcommand = word.clone(),
-                false => order.words.push(word.clone()),
+            if order.subcommand.is_empty() {
+                order.subcommand = word.clone();
+            } else {
+                order.words.push(word.clone());
             }
         }
         if order.options.lossless && order.subcommand != "create" {

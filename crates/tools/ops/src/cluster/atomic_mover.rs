@@ -6,10 +6,10 @@ use super::session::Session;
 use super::slot_job::{self, Job, Outcome};
 use super::slot_mover::batch_size;
 use crate::cluster::error::{Error, Result};
-use crate::discard::Proof;
 use client::info::Info;
 use planner::{Node, Slots, Topology};
 use std::time::{Duration, Instant};
+use transfer::discard::Proof;
 
 /// The most slots in one job, and the most keys unless it has one slot. An interruption or a
 /// failure discards the copy of one job.
@@ -54,7 +54,7 @@ impl<'m> AtomicMover<'m> {
         let info = Info([from, to].into_iter().find_map(info)?);
         let [source_shard, target_shard] = [from, to].map(|primary| {
             let is_member =
-                |it: &&Node| it.id == primary.id || it.primary.as_ref() == Some(&primary.id);
+                |node: &&Node| node.id == primary.id || node.primary.as_ref() == Some(&primary.id);
             nodes.iter().filter(is_member).map(|node| &*node.id).collect()
         });
         let (from, to) = (from.clone(), to.clone());
@@ -137,15 +137,17 @@ impl<'m> AtomicMover<'m> {
         while started.elapsed() < RECOVERY_TIMEOUT {
             progress.check_interrupted()?;
             std::thread::sleep(RECOVERY_POLL);
-            let topology = self.nodes.iter().find_map(|it| session.topology(&it.address()).ok());
+            let topology =
+                self.nodes.iter().find_map(|node| session.topology(&node.address()).ok());
             let topology = topology.filter(Topology::agrees);
-            if topology.as_ref().is_some_and(|it| self.is_plan_outdated(it, slots)) {
+            if topology.as_ref().is_some_and(|topology| self.is_plan_outdated(topology, slots)) {
                 return Err(Error::Finding(format!(
                     "[ERR] Another migration has moved some of slots {}. Run the command again.",
                     slots.plain()
                 )));
             }
-            let Some((from, to)) = topology.as_ref().and_then(|it| self.primaries(it, slots))
+            let Some((from, to)) =
+                topology.as_ref().and_then(|topology| self.primaries(topology, slots))
             else {
                 continue;
             };

@@ -3,7 +3,6 @@
 use super::arguments::address;
 use super::{Context, inspect};
 use crate::cluster::error::{Error, Result};
-use crate::discard::Proof;
 use client::reason;
 use client::snapshot;
 use planner::json;
@@ -12,6 +11,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use transfer::discard::Proof;
 use wire::slot::SLOTS;
 
 /// The start of a snapshot's file name.
@@ -44,7 +44,8 @@ pub(super) fn run(cx: &mut Context<'_>, [seed, dir]: [&str; 2]) -> Result<bool> 
     let path = dir.join("nodes.json");
     cx.console.line(format!("Saving cluster configuration to: {}", path.display()));
     let nodes = json::backup(&topology, problems.len());
-    let write = |file: &mut File| file.write_all(nodes.as_bytes()).map_err(|it| named(&path, &it));
+    let write =
+        |file: &mut File| file.write_all(nodes.as_bytes()).map_err(|error| named(&path, &error));
     staged.write(path.clone(), write)?;
     staged.replace(&path, &earlier, &proof).map_err(|error| named(dir, &error))?;
     File::open(dir).and_then(|dir| dir.sync_all()).map_err(|error| named(dir, &error))?;

@@ -50,10 +50,7 @@ impl Console {
     /// Prints a line during a migration. It goes to standard error unless an operator is watching,
     /// so that scripts see the output of redis-cli.
     pub(super) fn note(&self, text: &str) {
-        match self.can_draw_progress() {
-            true => self.line(format!("\n{text}")),
-            false => eprintln!("{text}"),
-        }
+        if self.can_draw_progress() { self.line(format!("\n{text}")) } else { eprintln!("{text}") }
     }
 
     /// Prints text without a newline, and flushes it.

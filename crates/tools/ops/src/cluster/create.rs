@@ -4,12 +4,12 @@ use super::arguments::{WRONG_COUNT, address};
 use super::session::{Session, resolved};
 use super::{Context, inspect, lossless, roles};
 use crate::cluster::error::{Error, Result};
-use crate::discard::Proof;
 use client::wait_until;
 use planner::create::Plan;
 use planner::{Address, Member, Slots, Topology, text};
 use serde_json::{Value, json};
 use std::time::Duration;
+use transfer::discard::Proof;
 
 /// How long the nodes may take to discover each other.
 pub(super) const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -148,7 +148,9 @@ pub(super) fn form(
     if result.is_err() {
         let warnings = plan.addresses().filter_map(|node| reset(session, node, proof).err());
         let warnings: Vec<String> = warnings.collect();
-        warnings.iter().for_each(|warning| report(warning));
+        for warning in &warnings {
+            report(warning);
+        }
         if warnings.is_empty() {
             report("*** The nodes are empty again.");
         }

@@ -5,13 +5,13 @@ use super::arguments::Options;
 use super::console::Console;
 use super::session::{Session, refused};
 use crate::cluster::error::{Error, Result};
-use crate::discard::Proof;
 use client::{Code, ErrorReply, retry};
 use planner::{Address, KeyConflict, Slots, Step, text};
 use std::slice;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use transfer::discard::Proof;
 use wire::value::Value;
 
 /// How many rounds may move no key before the slot's migration is aborted.
@@ -67,10 +67,10 @@ impl Executor<'_> {
             Step::MoveKeys { slot, from, to, twice: KeyConflict::Target }
                 if !self.options.transfer.replace =>
             {
-                self.in_databases(from, |it| it.move_stray_keys(*slot, from, to))?;
+                self.in_databases(from, |executor| executor.move_stray_keys(*slot, from, to))?;
             }
             Step::MoveKeys { slot, from, to, twice } => {
-                self.in_databases(from, |it| it.move_keys(*slot, from, to, *twice))?;
+                self.in_databases(from, |executor| executor.move_keys(*slot, from, to, *twice))?;
             }
         }
         Ok(())
@@ -305,9 +305,10 @@ fn conflicts(keys: &[Vec<u8>], from: &Address, to: &Address) -> String {
 fn key_name(key: &[u8]) -> String {
     let mut name = String::new();
     for character in String::from_utf8_lossy(key).chars() {
-        match character.is_control() {
-            true => name.extend(character.escape_default()),
-            false => name.push(character),
+        if character.is_control() {
+            name.extend(character.escape_default());
+        } else {
+            name.push(character);
         }
     }
     name
@@ -336,15 +337,22 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) fn new(console: &Console, total: usize) -> Result<Self> {
-        let stop = console.observer.as_ref().map_or_else(interruption, |it| Ok(it.stop_flag()))?;
-        console.observer.iter().for_each(|observer| observer.progress(0, total));
+        let stop = console
+            .observer
+            .as_ref()
+            .map_or_else(interruption, |observer| Ok(observer.stop_flag()))?;
+        if let Some(observer) = &console.observer {
+            observer.progress(0, total);
+        }
         Ok(Progress { stop, total, done: 0, began: Instant::now(), last_redraw: None })
     }
 
     /// Sets the number of slots to move, and starts the clock.
     pub(super) fn begin(&mut self, console: &Console, total: usize) {
         (self.total, self.began) = (total, Instant::now());
-        console.observer.iter().for_each(|observer| observer.progress(0, total));
+        if let Some(observer) = &console.observer {
+            observer.progress(0, total);
+        }
     }
 
     pub(super) fn is_interrupted(&self) -> bool {
@@ -382,13 +390,11 @@ impl Progress {
 
     /// Adds to an error of an atomic migration how far the tool has come.
     pub(super) fn failed(&self, error: Error) -> Error {
-        match self.is_interrupted() {
-            true => error,
-            false => error.followed_by(format!(
-                "\n*** {} of {} slots were moved, and none is open.",
-                self.done, self.total
-            )),
+        if self.is_interrupted() {
+            return error;
         }
+        let (done, total) = (self.done, self.total);
+        error.followed_by(format!("\n*** {done} of {total} slots were moved, and none is open."))
     }
 
     /// Counts migrated slots, and redraws the progress bar on a terminal.

@@ -23,10 +23,8 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
         return Ok(true);
     }
     let topology = after(cx, seed, topology, changed)?;
-    let mut problems = match changed {
-        true => inspect::examine(cx, &topology, true),
-        false => problems(&topology),
-    };
+    let mut problems =
+        if changed { inspect::examine(cx, &topology, true) } else { problems(&topology) };
     problems.extend(left_over(cx));
     cx.result(|| json::topology(&topology, &problems));
     Ok(problems.is_empty())
@@ -57,9 +55,10 @@ fn after(
     before: Topology,
     changed: bool,
 ) -> Result<Topology> {
-    match changed && !cx.options.output.dry_run {
-        true => cx.session.settled_topology(seed, SETTLE_TIMEOUT),
-        false => Ok(before),
+    if changed && !cx.options.output.dry_run {
+        cx.session.settled_topology(seed, SETTLE_TIMEOUT)
+    } else {
+        Ok(before)
     }
 }
 
@@ -85,7 +84,9 @@ fn guard(
 
 fn execute(cx: &mut Context<'_>, steps: &[Step]) -> Result<()> {
     if cx.options.output.dry_run {
-        steps.iter().for_each(|step| cx.console.line(described(step)));
+        for step in steps {
+            cx.console.line(described(step));
+        }
         return Ok(());
     }
     let mut executor = cx.executor();
@@ -188,11 +189,12 @@ fn without_spares(
         None => None,
     };
     let is_declared = info.is_some_and(|info| info.field("deployment_name").is_some());
-    let has_keys = |id: &str| keys.values().any(|it| it.get(id).is_some_and(|count| *count > 0));
+    let has_keys =
+        |id: &str| keys.values().any(|counts| counts.get(id).is_some_and(|count| *count > 0));
     let mut eligible = topology.clone();
-    eligible
-        .members
-        .retain(|it| !is_declared || !it.node.slots.is_empty() || has_keys(&it.node.id));
+    eligible.members.retain(|member| {
+        !is_declared || !member.node.slots.is_empty() || has_keys(&member.node.id)
+    });
     Ok(eligible)
 }
 

@@ -4,12 +4,12 @@ use super::arguments::{Options, address};
 use super::session::Session;
 use super::{Context, inspect};
 use crate::cluster::error::{Error, Result};
-use crate::discard::Proof;
 use client::reply::info_field;
 use client::{Code, Connection};
 use planner::{Address, Topology};
 use serde_json::json;
 use store::rdb::payload;
+use transfer::discard::Proof;
 use wire::slot::slot;
 use wire::value::Value;
 
@@ -31,7 +31,8 @@ pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
     let access = &desk.options.access;
     let source = access.connector(access.source.clone()).connect(&from);
     let mut source = source.map_err(|error| Error::from(error).followed_by("."))?;
-    let mut query = |words: &[&str]| source.query_text(words).map_err(|it| failed(&from_text, &it));
+    let mut query =
+        |words: &[&str]| source.query_text(words).map_err(|error| failed(&from_text, &error));
     if info_field(&query(&["INFO"])?, "cluster_enabled") == Some("1") {
         return Err(Error::finding("[ERR] The source node should not be a cluster node."));
     }

@@ -6,9 +6,9 @@
 use super::Context;
 use super::session::Session;
 use crate::cluster::error::{Error, Result};
-use crate::discard::{Proof, Version};
 use client::info::Info;
 use planner::{Node, Topology};
+use transfer::discard::{Proof, Version};
 
 /// A proof for each replica that loses its keys when the node with this ID is removed.
 pub(super) fn prove_removable(

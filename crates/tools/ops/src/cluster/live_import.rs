@@ -15,8 +15,6 @@ mod switch;
 use super::console::Console;
 use super::{Context, inspect};
 use crate::cluster::Error;
-use crate::discard::Proof;
-use crate::transfer::target::Target;
 use plan::Plan;
 use planner::Address;
 use serde_json::json;
@@ -25,6 +23,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 use switch::Switch;
+use transfer::discard::Proof;
+use transfer::target::Target;
 
 /// After a round this short, clients are paused for the final one.
 const SHORT_ROUND: Duration = Duration::from_millis(50);

@@ -4,12 +4,12 @@
 use super::Context;
 use super::session::Session;
 use crate::cluster::error::{Error, Result};
-use crate::doctor::Access;
-use crate::doctor::lossless::Status;
 use crate::lossless::{Manager, Settings};
 use client::info::Info;
 use client::reply::field;
 use planner::{Address, Node, Topology, text};
+use survey::Access;
+use survey::lossless::Status;
 
 /// What a new node needs, in the order in which it is set.
 const DIRECTIVES: [&str; 4] =
@@ -126,9 +126,12 @@ fn with_manager(
     seed: &Address,
     change: impl FnOnce(&Manager<'_>) -> Result<(), crate::lossless::Error>,
 ) -> Result<()> {
-    let report = |line: &str| match line.starts_with('[') {
-        true => cx.console.line(line),
-        false => cx.console.line(format!(">>> {line}")),
+    let report = |line: &str| {
+        if line.starts_with('[') {
+            cx.console.line(line)
+        } else {
+            cx.console.line(format!(">>> {line}"))
+        }
     };
     let manager = Manager::new(seed, &Access::new(cx.session.connector(), None), &report);
     change(&manager).map_err(|error| Error::Finding(format!("[ERR] {error}")))

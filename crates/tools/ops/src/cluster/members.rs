@@ -8,13 +8,13 @@ use super::{
     Context, SERVING_TIMEOUT, SETTLE_TIMEOUT, fix, inspect, last_copy, lossless, rebalance, roles,
 };
 use crate::cluster::error::{Error, Result};
-use crate::discard::Proof;
 use client::reply::info_field;
 use client::{Code, ErrorReply, wait_until};
 use planner::members::{self, Role};
 use planner::{Address, Node, Step, Topology, text};
 use serde_json::json;
 use std::time::{Duration, Instant};
+use transfer::discard::Proof;
 use wire::value::Value;
 
 /// How long gossip should take to spread a new node, unless nodes are ignoring it.
@@ -291,7 +291,9 @@ pub(super) fn remove(cx: &mut Context<'_>, [seed, id]: [&str; 2]) -> Result<bool
     let proofs = last_copy::prove_removable(cx, &topology, id)?;
     let is_lossless = lossless::replace_witness(cx, &topology, id)?;
     if cx.options.output.dry_run {
-        steps.iter().for_each(|step| cx.console.line(fix::described(step)));
+        for step in &steps {
+            cx.console.line(fix::described(step));
+        }
     } else {
         run_removal(cx, &steps, &proofs)?;
         if let Some(node) = topology.find(id).filter(|_| is_lossless) {

@@ -34,7 +34,7 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
             cx.settle(seed);
         }
     }
-    let one = |it: &Failover<'_>| json!({ "from": it.from.id, "to": it.to.id });
+    let one = |failover: &Failover<'_>| json!({ "from": failover.from.id, "to": failover.to.id });
     let failovers: Value = failovers.iter().map(one).collect();
     cx.result(|| json!({ "simulated": simulated, "failovers": failovers }));
     Ok(true)
@@ -57,12 +57,14 @@ fn zones(cx: &mut Context<'_>, topology: &Topology) -> Result<BTreeMap<String, S
 
 fn fail_over(cx: &mut Context<'_>, Failover { from, to }: &Failover<'_>) -> Result<()> {
     cx.session.query_text(&to.address(), &["CLUSTER", "FAILOVER"])?;
-    let is_demoted = || cx.session.member(&from.address()).is_ok_and(|it| !it.node.is_primary());
-    match wait_until(SETTLE_TIMEOUT, is_demoted) {
-        true => Ok(()),
-        false => Err(Error::finding(format!(
+    let is_demoted =
+        || cx.session.member(&from.address()).is_ok_and(|member| !member.node.is_primary());
+    if wait_until(SETTLE_TIMEOUT, is_demoted) {
+        Ok(())
+    } else {
+        Err(Error::finding(format!(
             "[ERR] {to} has not replaced {from} within {} s. Its log has the reason.",
             SETTLE_TIMEOUT.as_secs()
-        ))),
+        )))
     }
 }

@@ -71,8 +71,9 @@ pub(super) fn run_transfers(
 ) -> Result<()> {
     let nodes: Vec<Node> = topology.nodes().cloned().collect();
     progress.begin(&cx.console, transfers.iter().map(|transfer| transfer.slots.len()).sum());
-    let result =
-        transfers.iter().try_for_each(|it| run_transfer(cx, it, &nodes, simulate, progress));
+    let result = transfers
+        .iter()
+        .try_for_each(|transfer| run_transfer(cx, transfer, &nodes, simulate, progress));
     if progress.done > 0 {
         cx.settle(seed);
     }

@@ -90,7 +90,9 @@ fn show(
     let console = &cx.console;
     console.line(format!("\nReady to move {count} slots."));
     console.line("  Source nodes:");
-    sources.iter().for_each(|node| console.line(inspect::format_node(topology, node, "    ")));
+    for node in sources {
+        console.line(inspect::format_node(topology, node, "    "));
+    }
     console.line("  Destination node:");
     console.line(inspect::format_node(topology, target, "    "));
     // An observer gets the plan as the result of a dry run.

@@ -264,13 +264,13 @@ impl Session {
         let info = Info(self.query_text(node, &["INFO", "keyspace"])?);
         Ok([0]
             .into_iter()
-            .chain(info.databases().map(|it| it.index).filter(|it| *it > 0))
+            .chain(info.databases().map(|database| database.index).filter(|index| *index > 0))
             .collect())
     }
 
     /// Fails unless `to` has every database in which `from` has keys.
     pub(super) fn check_databases(&mut self, from: &Address, to: &Address) -> Result<()> {
-        let highest = self.databases(from)?.into_iter().max().filter(|it| *it > 0);
+        let highest = self.databases(from)?.into_iter().max().filter(|index| *index > 0);
         let Some(highest) = highest else { return Ok(()) };
         self.database = highest;
         let result = self.query_text(to, &["PING"]);

@@ -49,7 +49,9 @@ fn sample(
         let mut costs = vec![0; SLOTS];
         for node in owners {
             let values = read(session, node, measure)?.ok_or_else(|| unsupported(node, measure))?;
-            values.into_iter().for_each(|(slot, value)| costs[slot] = value);
+            for (slot, value) in values {
+                costs[slot] = value;
+            }
         }
         Ok(costs)
     };

@@ -4,11 +4,11 @@ use super::console::Console;
 use super::executor::Progress;
 use super::session::{Session, refused};
 use crate::cluster::error::{Error, Result};
-use crate::discard::Proof;
 use client::Code;
 use client::reply::field;
 use planner::{Address, Node, Slots};
 use std::time::{Duration, Instant};
+use transfer::discard::Proof;
 use wire::value::Value;
 
 /// The longest interval between two polls of a job.
@@ -78,9 +78,11 @@ impl Job<'_> {
             Err(Error::Request(client::Error::Reply(_, reply))) => {
                 let why = reply.to_string();
                 let is_missing = ["unknown subcommand", "key by key"];
-                match reply.code() == Code::NoPerm || is_missing.iter().any(|it| why.contains(it)) {
-                    true => Ok(Outcome::Unsupported(why)),
-                    false => Ok(Outcome::Failed(why)),
+                if reply.code() == Code::NoPerm || is_missing.iter().any(|text| why.contains(text))
+                {
+                    Ok(Outcome::Unsupported(why))
+                } else {
+                    Ok(Outcome::Failed(why))
                 }
             }
             Err(error) => Err(error),
@@ -115,7 +117,8 @@ impl Job<'_> {
                 // An error reply means that the job has just ended.
                 session.call(&source, &[b"CLUSTER", b"CANCELSLOTMIGRATIONS"], None)?;
             }
-            let found = exports(session, &source)?.into_iter().find(|it| it.slot_ranges == ranges);
+            let found =
+                exports(session, &source)?.into_iter().find(|export| export.slot_ranges == ranges);
             let Some(export) = found else {
                 return Ok(Outcome::Failed("the source no longer lists the job".into()));
             };

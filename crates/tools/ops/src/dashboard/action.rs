@@ -68,7 +68,7 @@ impl Action {
             }
             // A node whose address the cluster has lost is listed with port 0.
             Some("remove-node") => {
-                let node = match request["node"].as_str().and_then(|it| it.strip_suffix(":0")) {
+                let node = match request["node"].as_str().and_then(|text| text.strip_suffix(":0")) {
                     Some(label) => (label.into(), 0),
                     None => node("node")?,
                 };
@@ -91,8 +91,11 @@ impl Action {
         deployment: &Deployment,
         access: &Access,
     ) -> Result<Plan, ActionError> {
-        let find = |it: &Address| deployment.find(it).ok_or(ActionError::UnknownNode(name(it)));
-        let id = |it| deployment.nodes[find(it)?].id.clone().ok_or(ActionError::NotCluster);
+        let find = |address: &Address| {
+            deployment.find(address).ok_or(ActionError::UnknownNode(name(address)))
+        };
+        let id =
+            |address| deployment.nodes[find(address)?].id.clone().ok_or(ActionError::NotCluster);
         let (title, operation) = match self {
             Action::Failover(node) => {
                 let (promotion, title, lines) = failover::plan(deployment, find(node)?)?;
@@ -156,8 +159,9 @@ fn run_operation(
 ) -> Result<(), ActionError> {
     operation.run(seed, &access.servers, dry_run, Arc::clone(output) as _).map_err(|error| {
         // The error may only refer to the problems that were printed before it.
-        let is_problem =
-            |line: &String| dry_run && ["[ERR]", "[WARNING]"].iter().any(|it| line.starts_with(it));
+        let is_problem = |line: &String| {
+            dry_run && ["[ERR]", "[WARNING]"].iter().any(|prefix| line.starts_with(prefix))
+        };
         let problems = output.lines().into_iter().filter(is_problem);
         ActionError::Refused(problems.chain([error.to_string()]).collect::<Vec<_>>().join("\n"))
     })
@@ -206,7 +210,8 @@ fn describe(
             return Ok(output.lines().into_iter().chain(last_replica(deployment, id)).collect());
         }
         Operation::MoveSlots { from, to, count } => {
-            let slots = list("moves").filter_map(|it| u16::try_from(it["slot"].as_u64()?).ok());
+            let slots =
+                list("moves").filter_map(|entry| u16::try_from(entry["slot"].as_u64()?).ok());
             let slots: Slots = slots.collect();
             let (from, to) = (node(&from.as_str().into()), node(&to.as_str().into()));
             let moved = plural(slots.len() as u64, "slot");
@@ -216,9 +221,13 @@ fn describe(
             vec![format!("Move {moved} from {from} to {to}: {}.", slots.plain())]
         }
         Operation::Rebalance { .. } => {
-            let line = |it: &Value| {
-                let count = plural(it["slots"].as_u64().unwrap_or(0), "slot");
-                format!("Move {count} from {} to {}.", node(&it["from"]), node(&it["to"]))
+            let line = |transfer: &Value| {
+                let count = plural(transfer["slots"].as_u64().unwrap_or(0), "slot");
+                format!(
+                    "Move {count} from {} to {}.",
+                    node(&transfer["from"]),
+                    node(&transfer["to"])
+                )
             };
             list("transfers").map(line).collect()
         }

@@ -58,11 +58,11 @@ pub(crate) fn plan(
         ),
         Kind::Cluster => (replica, words(&["CLUSTER", "FAILOVER"]), &[NO_LOSS]),
         Kind::Sentinel => {
-            let mut sentinels = shard.sentinels.iter().map(|it| &deployment.nodes[*it]);
-            let reachable = sentinels.clone().find(|it| it.error.is_none());
-            let sentinel = sentinels.find(|it| is_holdfast(it)).or(reachable);
+            let mut sentinels = shard.sentinels.iter().map(|index| &deployment.nodes[*index]);
+            let reachable = sentinels.clone().find(|node| node.error.is_none());
+            let sentinel = sentinels.find(|node| is_holdfast(node)).or(reachable);
             let sentinel = sentinel.ok_or_else(|| refused(primary, "has no reachable Sentinel"))?;
-            let replicas = shard.replicas.iter().map(|it| &deployment.nodes[*it]);
+            let replicas = shard.replicas.iter().map(|index| &deployment.nodes[*index]);
             candidates = replicas.filter(|node| is_replica(node)).map(Node::endpoint).collect();
             title = format!("Fail over '{}' from {}", shard.name, primary.name());
             let mut command = words(&["SENTINEL", "FAILOVER", &shard.name]);
@@ -95,8 +95,9 @@ fn check_votes(deployment: &Deployment, replica: &Node) -> Result<(), ActionErro
         let why = "cannot reach a majority of the witnesses, which elect the primary";
         return if status.has_witness_majority() { Ok(()) } else { Err(refused(replica, why)) };
     }
-    let voters: Vec<&Node> = deployment.serving().map(|it| &deployment.nodes[it.primary]).collect();
-    let (total, reachable) = (voters.len(), voters.iter().filter(|it| !it.is_down()).count());
+    let voters: Vec<&Node> =
+        deployment.serving().map(|shard| &deployment.nodes[shard.primary]).collect();
+    let (total, reachable) = (voters.len(), voters.iter().filter(|voter| !voter.is_down()).count());
     if deployment.kind != Kind::Cluster || reachable > total / 2 {
         return Ok(());
     }
@@ -115,7 +116,10 @@ fn election(deployment: &Deployment, replica: &Node) -> Option<Election> {
     Some(Election {
         replica_id: replica.id.clone()?,
         primary_id: deployment.nodes[replica.primary?].id.clone()?,
-        voters: primaries.filter(|it| it.error.is_none()).map(|it| it.address.clone()).collect(),
+        voters: primaries
+            .filter(|node| node.error.is_none())
+            .map(|node| node.address.clone())
+            .collect(),
     })
 }
 
@@ -138,11 +142,11 @@ fn failover_command(primary: &Node, replica: &Node) -> Result<Vec<String>, Actio
 
 impl Promotion {
     pub(crate) fn run(&self, access: &Access, output: &Output) -> Result<(), ActionError> {
-        let warning = self.election.as_ref().and_then(|it| {
+        let warning = self.election.as_ref().and_then(|election| {
             crate::cluster::wait_for_role(
-                &it.voters,
-                &it.replica_id,
-                &it.primary_id,
+                &election.voters,
+                &election.replica_id,
+                &election.primary_id,
                 &access.servers,
             )
         });
@@ -160,7 +164,8 @@ impl Promotion {
         let (mut promoted, stop) = (None, output.stop_flag());
         wait_until(TIMEOUT, || {
             let is_aborted = self.command[0] == "FAILOVER" && reports(&self.recipient, &aborted);
-            promoted = self.candidates.iter().find(|it| reports(it, &[("role", "master")]));
+            promoted =
+                self.candidates.iter().find(|candidate| reports(candidate, &[("role", "master")]));
             promoted.is_some() || is_aborted || stop.load(Ordering::Relaxed)
         });
         let promoted = promoted.ok_or_else(|| {

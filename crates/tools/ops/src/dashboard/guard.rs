@@ -121,7 +121,8 @@ mod tests {
     fn actions_always_need_the_token_and_reading_does_if_private() {
         let allowed = |guard: Guard, value| {
             let headers = [("host", "localhost"), ("authorization", value)];
-            [Scope::Asset, Scope::Read, Scope::Write].map(|it| check(&guard, it, &headers).is_ok())
+            [Scope::Asset, Scope::Read, Scope::Write]
+                .map(|scope| check(&guard, scope, &headers).is_ok())
         };
         let with_token = |is_private| Guard::new(Some("secret"), &[], is_private);
         assert_eq!(allowed(with_token(false), "Bearer secre"), [true, true, false]);

@@ -107,7 +107,8 @@ impl Jobs {
         let current = lock(&self.current);
         let Some(Job { id, title, output, .. }) = &*current else { return Value::Null };
         let Record { lines, done, total, has_succeeded, .. } = &*lock(&output.record);
-        let state = has_succeeded.map_or("running", |it| if it { "done" } else { "failed" });
+        let state =
+            has_succeeded.map_or("running", |succeeded| if succeeded { "done" } else { "failed" });
         json!({
             "id": id,
             "title": title,

@@ -53,7 +53,7 @@ impl Monitor {
     pub(crate) fn latest(&self) -> io::Result<Arc<Survey>> {
         self.start()?;
         let (latest, published) = (lock(&self.shared.latest), &self.shared.published);
-        let waited = published.wait_timeout_while(latest, FIRST_WAIT * 3, |it| it.is_none());
+        let waited = published.wait_timeout_while(latest, FIRST_WAIT * 3, |state| state.is_none());
         let latest = waited.unwrap_or_else(PoisonError::into_inner).0.clone();
         latest.ok_or_else(|| io::Error::other("The nodes have not been read yet."))
     }

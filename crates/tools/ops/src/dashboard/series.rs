@@ -27,7 +27,8 @@ impl Series {
         let readings = || nodes().filter_map(Node::reading);
         let primaries = nodes().filter(|node| node.role == Role::Primary);
         let loads = primaries.filter_map(|node| node.reading()?.load);
-        let load = loads.map(|it| (it.commands, it.busy_us)).reduce(|a, b| (a.0 + b.0, a.1 + b.1));
+        let load =
+            loads.map(|load| (load.commands, load.busy_us)).reduce(|a, b| (a.0 + b.0, a.1 + b.1));
         let memory = readings().filter_map(|reading| reading.info.number("used_memory"));
         let mean = |(commands, busy_us): (f64, f64)| (busy_us / commands * 100.0).round() / 100.0;
         if self.0.len() == MAX_POINTS {

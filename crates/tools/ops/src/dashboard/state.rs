@@ -31,14 +31,16 @@ pub(crate) fn survey(
         })
     };
     let migrating = [deployment.open_slots.clone(), deployment.exported_slots()].concat();
-    let migration =
-        |it: &OpenSlot| json!({"slot": it.slot, "from": it.from.map(name), "to": it.to.map(name)});
+    let migration = |open: &OpenSlot| {
+        let (from, to) = (open.from.map(name), open.to.map(name));
+        json!({"slot": open.slot, "from": from, "to": to})
+    };
     let nodes = deployment.nodes.iter().map(|node| doctor::node_json(deployment, node));
     let failovers = timeline.failovers(deployment);
     json!({
         "time": now,
         "kind": deployment.kind.name(),
-        "seed": doctor::name(seed),
+        "seed": survey::name(seed),
         "error": deployment.error(),
         "shards": Value::from_iter(deployment.shards.iter().map(shard)),
         "nodes": Value::from_iter(nodes),
@@ -61,7 +63,9 @@ pub(crate) fn complete(survey: &Survey, actions: bool, jobs: &Jobs) -> Value {
 fn slow_log(deployment: &Deployment) -> Value {
     let mut entries = Vec::new();
     for node in &deployment.nodes {
-        entries.extend(node.latest.iter().flat_map(|it| &it.slow_log).map(|entry| (node, entry)));
+        entries.extend(
+            node.latest.iter().flat_map(|reading| &reading.slow_log).map(|entry| (node, entry)),
+        );
     }
     entries.sort_by_key(|(_, entry)| Reverse(entry.time));
     Value::from_iter(entries.iter().take(MAX_SLOW_COMMANDS).map(|(node, entry)| {

@@ -24,7 +24,7 @@ impl Timeline {
         for (index, node) in deployment.nodes.iter().enumerate() {
             let previous = before.remove(&node.address);
             if let Some(primary) = node.primary.map(|primary| &deployment.nodes[primary]) {
-                let contact = primary.reading().map(|_| now).or(previous.and_then(|it| it.1));
+                let contact = primary.reading().map(|_| now).or(previous.and_then(|last| last.1));
                 self.replicas.insert(node.address.clone(), (primary.address.clone(), contact));
             } else if let Some((old_primary, contact)) = previous
                 && node.role == Role::Primary

@@ -29,9 +29,10 @@ impl Fixture {
                     "{address} {address}@1 {}",
                     if address == own { "myself," } else { "" }
                 );
-                match is_address(owned) {
-                    true => format!("{start}slave {owned} 0 0 1 connected\n"),
-                    false => format!("{start}master - 0 0 1 connected {owned}\n"),
+                if is_address(owned) {
+                    format!("{start}slave {owned} 0 0 1 connected\n")
+                } else {
+                    format!("{start}master - 0 0 1 connected {owned}\n")
                 }
             };
             let (primary, lines) =
@@ -61,9 +62,10 @@ impl Fixture {
         let group = Group {
             primary: record(&format!("name=db ip={ip} port={port} quorum={quorum}")),
             replicas: replicas.iter().copied().map(at).collect(),
-            sentinels: others.iter().copied().filter(|it| *it != address).map(at).collect(),
+            sentinels: others.iter().copied().filter(|other| *other != address).map(at).collect(),
         };
-        self.info(address, "redis_mode:sentinel").change(address, |it| it.groups.push(group))
+        self.info(address, "redis_mode:sentinel")
+            .change(address, |reading| reading.groups.push(group))
     }
 
     /// Adds INFO lines, which override earlier ones.

@@ -243,7 +243,7 @@ mod tests {
         let fixture = Fixture::cluster(&[("b:1", "0-16383"), ("a:1", "b:1")])
             .event("b:1", &format!("{PROMOTED} slots=0-99"))
             .event("b:1", "event=promoted time=1 old-primary=a:1");
-        let shards = failovers(&fixture.assemble("b:1")).into_iter().map(|it| it.shard);
+        let shards = failovers(&fixture.assemble("b:1")).into_iter().map(|failover| failover.shard);
         assert_eq!(shards.collect::<Vec<_>>(), [Some("0-99".into()), None]);
     }
 

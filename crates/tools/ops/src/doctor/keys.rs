@@ -70,7 +70,7 @@ impl Rankings {
 
 fn merge(ranking: &mut Vec<Ranked>, more: impl IntoIterator<Item = Ranked>) {
     ranking.extend(more);
-    ranking.sort_by_key(|it| Reverse(it.weight));
+    ranking.sort_by_key(|ranked| Reverse(ranked.weight));
     ranking.truncate(SHOWN);
 }
 
@@ -93,7 +93,7 @@ impl Tally {
         }
         let name = key.escape_ascii().to_string();
         // SCAN can return a key twice.
-        self.keys.retain(|it| (&it.name, it.database) != (&name, database));
+        self.keys.retain(|key| (&key.name, key.database) != (&name, database));
         merge(&mut self.keys, [Ranked { name, database, node: self.node.clone(), weight }]);
     }
 
@@ -167,8 +167,8 @@ fn find_hot(connection: &mut Connection, tally: &mut Tally) -> Result<()> {
 fn scan(connection: &mut Connection, limit: Duration, tally: &mut Tally) -> Result<Option<u64>> {
     let (began, mut scanned) = (Instant::now(), 0);
     let info = Info(connection.query_text(&["INFO", "keyspace"])?);
-    let total: u64 = info.databases().map(|it| it.keys).sum();
-    for database in info.databases().map(|it| it.index) {
+    let total: u64 = info.databases().map(|database| database.keys).sum();
+    for database in info.databases().map(|database| database.index) {
         if database > 0 {
             connection.query(&["SELECT", &database.to_string()])?;
         }
@@ -181,7 +181,9 @@ fn scan(connection: &mut Connection, limit: Duration, tally: &mut Tally) -> Resu
             let [next, keys] = items(&reply) else { return Err(connection.unexpected(&reply)) };
             let keys: Vec<&[u8]> = items(keys).iter().filter_map(Value::as_bytes).collect();
             for (key, size) in keys.iter().zip(sizes(connection, &keys)?) {
-                size.into_iter().for_each(|size| tally.add(key, Some(database), size));
+                if let Some(size) = size {
+                    tally.add(key, Some(database), size);
+                }
             }
             scanned += keys.len() as u64;
             cursor = text(next).unwrap_or_default();
@@ -197,8 +199,10 @@ fn scan(connection: &mut Connection, limit: Duration, tally: &mut Tally) -> Resu
 fn sizes(connection: &mut Connection, keys: &[&[u8]]) -> Result<Vec<Option<u64>>> {
     let requests: Vec<[&[u8]; 3]> =
         keys.iter().map(|key| [b"MEMORY", &b"USAGE"[..], key]).collect();
-    connection.send_all(requests.iter().map(|it| &it[..])).map_err(|it| connection.broken(it))?;
-    let size = |_| match connection.receive().map_err(|it| connection.broken(it))? {
+    connection
+        .send_all(requests.iter().map(|request| &request[..]))
+        .map_err(|error| connection.broken(error))?;
+    let size = |_| match connection.receive().map_err(|error| connection.broken(error))? {
         error @ Value::Error(_) if !is_redirect(&error) => Err(connection.unexpected(&error)),
         reply => Ok(number(Some(&reply))),
     };

@@ -23,7 +23,8 @@ pub(crate) fn of(deployment: &Deployment, promoted: usize, event: &Record) -> Op
     let losses = others.filter_map(|(index, node)| {
         let mut loss = beyond(node, end)?;
         // The event may name the old primary by an address that no node uses any more.
-        let is_demotion = |it: &Record| is(it, "demoted") && it.text("replid") == Some(end.0);
+        let is_demotion =
+            |record: &Record| is(record, "demoted") && record.text("replid") == Some(end.0);
         let was_demoted = node.latest.as_ref()?.events.iter().flatten().any(is_demotion);
         loss.is_minimum |= Some(index) != old_primary && !was_demoted;
         Some(loss)
@@ -42,7 +43,8 @@ fn beyond(node: &Node, (replid, offset): (&str, u64)) -> Option<Loss> {
     let index = newest_first.iter().position(|event| excess(event).is_some())?;
     let (last, next) = (&newest_first[index], newest_first[..index].last());
     let mut bytes = newest_first.iter().filter_map(excess).max()?;
-    let has_restarted = newest_first.iter().any(|it| is(it, "started") && excess(it).is_some());
+    let has_restarted =
+        newest_first.iter().any(|record| is(record, "started") && excess(record).is_some());
     let mut is_minimum = has_restarted && reading.info.field("aof_enabled") != Some("1");
     match next {
         // It restarted as a primary, and may have accepted writes under a new replication ID.
@@ -69,7 +71,8 @@ mod tests {
         let fixture = Fixture::default().server("b:1", None).server("a:1", Some("b:1"));
         let fixture = fixture.server("c:1", Some("b:1")).info(node, info);
         let fixture = fixture.event("b:1", "event=promoted old-primary=a:1 replid=r offset=500");
-        let fixture = events.iter().rev().fold(fixture, |it, event| it.event(node, event));
+        let fixture =
+            events.iter().rev().fold(fixture, |fixture, event| fixture.event(node, event));
         let loss = crate::doctor::failovers(&fixture.assemble("b:1"))[0].discarded?;
         Some((loss.bytes, loss.is_minimum))
     }

@@ -12,7 +12,7 @@ use crate::doctor::keys::Rankings;
 use client::table::{self, align, plural};
 use serde_json::{Value, json};
 use survey::units::{date, name, size};
-use survey::{Deployment, Node, Role};
+use survey::{Deployment, Node, Reading, Role};
 
 /// How many failovers the text shows.
 const SHOWN_FAILOVERS: usize = 10;
@@ -30,7 +30,9 @@ pub(crate) fn json(
         "risks": Value::from_iter(risks.iter().map(risk_json)),
         "failovers": Value::from_iter(failovers.iter().map(failover_json)),
     });
-    keys.into_iter().for_each(|keys| report["keys"] = keys_json(keys));
+    if let Some(keys) = keys {
+        report["keys"] = keys_json(keys);
+    }
     report
 }
 
@@ -39,6 +41,8 @@ pub fn node_json(deployment: &Deployment, node: &Node) -> Value {
     let reading = node.reading();
     let server = reading.filter(|_| node.role != Role::Sentinel);
     let number = |field| reading.and_then(|reading| reading.info.number(field));
+    let keys = server
+        .map(|reading| reading.info.databases().map(|db| db.keys).fold(0, u64::saturating_add));
     json!({
         "address": node.name(),
         "host": node.host,
@@ -47,14 +51,14 @@ pub fn node_json(deployment: &Deployment, node: &Node) -> Value {
         "primary": node.primary.map(|primary| deployment.nodes[primary].name()),
         "server": product(node),
         "error": node.error,
-        "link": reading.and_then(|reading| reading.link()),
+        "link": reading.and_then(Reading::link),
         "lag_bytes": deployment.lag(node),
         "in_sync": in_sync(deployment, node),
-        "keys": server.map(|it| it.info.databases().map(|it| it.keys).fold(0, u64::saturating_add)),
+        "keys": keys,
         "used_memory": number("used_memory"),
         "maxmemory": number("maxmemory"),
         "clients": number("connected_clients"),
-        "ops_per_sec": server.and_then(|it| Some(it.load?.commands.round() as u64)),
+        "ops_per_sec": server.and_then(|reading| Some(reading.load?.commands.round() as u64)),
         "ping_us": reading.map(|reading| reading.ping.as_micros() as u64),
         "uptime_s": number("uptime_in_seconds"),
     })
@@ -126,22 +130,22 @@ pub(crate) fn text(
 
 fn node_table(deployment: &Deployment) -> Vec<String> {
     let mut order: Vec<usize> = (0..deployment.nodes.len()).collect();
-    let by_shard: Vec<usize> = deployment.shards.iter().flat_map(|it| it.servers()).collect();
-    order.sort_by_key(|node| by_shard.iter().position(|it| it == node).unwrap_or(usize::MAX));
+    let by_shard: Vec<usize> = deployment.shards.iter().flat_map(|shard| shard.servers()).collect();
+    order.sort_by_key(|node| by_shard.iter().position(|other| other == node).unwrap_or(usize::MAX));
     let row = |index: usize| {
         let node = &deployment.nodes[index];
-        let state = match (node.reading().map(|it| it.link()), deployment.lag(node)) {
+        let state = match (node.reading().map(|reading| reading.link()), deployment.lag(node)) {
             (None, _) if node.is_rejecting => String::from("replies with an error"),
             (None, _) => String::from("unreachable"),
-            _ if node.reading().is_some_and(|it| it.is_loading()) => String::from("loading"),
+            _ if node.reading().is_some_and(Reading::is_loading) => String::from("loading"),
             (Some(Some("up")), Some(lag @ 1..)) => format!("{} behind", size(lag)),
             (Some(Some("up") | None), _) => String::from("ok"),
             (Some(Some(link)), _) => format!("link {link}"),
         };
         let source = node.primary.map(|source| &deployment.nodes[source]);
         let chained = source.filter(|source| source.role == Role::Replica);
-        let state =
-            state + &chained.map(|it| format!(", through {}", it.name())).unwrap_or_default();
+        let state = state
+            + &chained.map(|primary| format!(", through {}", primary.name())).unwrap_or_default();
         let shard = deployment.shard_of(index).map_or("-", |shard| &shard.name);
         let product = product(node).unwrap_or_else(|| "-".into());
         let is_spare = node.reading().is_some_and(|reading| reading.is_spare());
@@ -160,15 +164,18 @@ fn failover_lines(deployment: &Deployment, failovers: &[Failover]) -> Vec<String
             Some(new) => format!("{} replaced {old}", name(new)),
             None => format!("{old} was not replaced"),
         };
-        let shard = failover.shard.as_ref().map(|it| format!(" ({it})")).unwrap_or_default();
+        let shard = failover.shard.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
         lines.push(format!("{}  {outcome}{shard}", date(failover.time)));
         let details = [failover.explanation(), failover.consequences()];
-        lines.extend(details.iter().filter(|it| !it.is_empty()).map(|it| format!("  {it}")));
+        lines.extend(
+            details.iter().filter(|detail| !detail.is_empty()).map(|detail| format!("  {detail}")),
+        );
     }
     if failovers.len() > SHOWN_FAILOVERS {
         lines.push(format!("--json shows {} more.", failovers.len() - SHOWN_FAILOVERS));
     }
-    let silent = deployment.nodes.iter().filter_map(Node::reading).filter(|it| !it.has_history());
+    let silent =
+        deployment.nodes.iter().filter_map(Node::reading).filter(|reading| !reading.has_history());
     match silent.count() as u64 {
         0 if lines.is_empty() => lines.push(String::from("None recorded.")),
         0 => {}
@@ -183,7 +190,9 @@ fn failover_lines(deployment: &Deployment, failovers: &[Failover]) -> Vec<String
 pub fn risk_lines(risks: &[Risk]) -> Vec<String> {
     let mut lines = Vec::new();
     for group in risks.chunk_by(|a, b| a.remedy == b.remedy) {
-        lines.extend(group.iter().map(|it| format!("{:<8}  {}", it.severity.name(), it.message)));
+        lines.extend(
+            group.iter().map(|risk| format!("{:<8}  {}", risk.severity.name(), risk.message)),
+        );
         lines.push(format!("{:<8}  Remedy: {}", "", group[0].remedy));
     }
     lines

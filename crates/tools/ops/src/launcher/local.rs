@@ -219,10 +219,7 @@ impl Settings {
                 command.args([name, &value]);
             }
             let status = command.args(&self.more).status().map_err(|error| error.to_string())?;
-            match status.success() {
-                true => started.push(port),
-                false => failed.push(port.to_string()),
-            }
+            if status.success() { started.push(port) } else { failed.push(port.to_string()) }
         }
         // Wait for all nodes, so that a following `create` can reach them.
         let answers = |port: &u16| {
@@ -315,10 +312,10 @@ impl Settings {
             .map(|(port, _)| port.to_string())
             .chain(refused)
             .collect();
-        match left.is_empty() {
-            true => Ok(()),
-            false => Err(format!("nodes still running: {}", left.join(", "))),
+        if left.is_empty() {
+            return Ok(());
         }
+        Err(format!("nodes still running: {}", left.join(", ")))
     }
 
     /// Returns the pid of the process that has been told to stop.
@@ -414,15 +411,14 @@ fn remove(begin: &str, end: &str, _proof: &Proof) -> Result<(), String> {
             rest.strip_suffix(end)
         });
         // Copies of replaced data are named after the dump.
-        let port = middle.and_then(|it| it.split("-discarded-").next()?.split("-kept-").next());
+        let port = middle.and_then(|text| text.split("-discarded-").next()?.split("-kept-").next());
         if port.is_none_or(|port| port.parse::<u16>().is_err()) {
             continue;
         }
         let path = entry.path();
-        match entry.file_type().map_err(at)?.is_dir() {
-            true => fs::remove_dir_all(&path).map_err(at)?,
-            false => fs::remove_file(&path).map_err(at)?,
-        }
+        let is_dir = entry.file_type().map_err(at)?.is_dir();
+        let removed = if is_dir { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
+        removed.map_err(at)?;
     }
     Ok(())
 }

@@ -217,11 +217,13 @@ fn check_ports(first: u16, count: u16) -> Result<(), String> {
     for port in (first..first + count).flat_map(|port| [port, port + 10_000]) {
         let (began, mut pause) = (Instant::now(), BUS_PAUSE);
         while let Err(error) = TcpListener::bind((HOST, port)) {
-            let timeout = match port >= first + 10_000 {
-                true if TcpStream::connect((HOST, port)).is_ok() => BUS_BIND_TIMEOUT,
+            let timeout = if port < first + 10_000 {
+                Duration::ZERO
+            } else if TcpStream::connect((HOST, port)).is_ok() {
+                BUS_BIND_TIMEOUT
+            } else {
                 // No listener: the port is held by a closed connection.
-                true => TIME_WAIT_TIMEOUT,
-                false => Duration::ZERO,
+                TIME_WAIT_TIMEOUT
             };
             if began.elapsed() >= timeout {
                 return Err(format!("port {port} cannot be used ({error}); choose another --port"));

@@ -1,7 +1,6 @@
 //! The command line and the report of `holdfast lossless`.
 
-use crate::doctor::lossless::State;
-use crate::doctor::{Deployment, Risk, Severity, Shard};
+use crate::doctor::{Risk, Severity};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::recovery::{RecoverOptions, Recovery};
 use crate::lossless::{Manager, Settings, witnesses};
@@ -11,6 +10,8 @@ use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
+use survey::lossless::State;
+use survey::{Deployment, Shard};
 use wire::words::one_line;
 
 /// Keeps clap from taking the list for a repeated option.
@@ -45,7 +46,7 @@ pub struct Options {
     #[command(flatten)]
     recover: RecoverOptions,
     #[command(flatten)]
-    target: crate::doctor::Target,
+    target: survey::Target,
 }
 
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq)]
@@ -65,20 +66,21 @@ enum Action {
 pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
     let settings = options.settings()?;
     let (seed, access) = options.target.resolve()?;
-    let report = |line: &str| match options.json {
-        true => eprintln!("{}", one_line(line)),
-        false => println!("{}", one_line(line)),
+    let report = |line: &str| {
+        if options.json { eprintln!("{}", one_line(line)) } else { println!("{}", one_line(line)) }
     };
     let timeout = Duration::from_secs(options.timeout.into());
     let (master, needs_one) =
         (options.master.as_deref(), !matches!(options.action, Action::Status | Action::Wait));
     let survey = || {
-        let mut deployment = crate::doctor::survey(&seed, &access);
+        let mut deployment = survey::survey(&seed, &access);
         deployment.select(master, needs_one).map(|()| deployment).map_err(Error::Refused)
     };
     match options.action {
         Action::Status => {}
-        Action::Wait => drop(wait_until(timeout, || survey().ok().is_none_or(|it| is_ok(&it)))),
+        Action::Wait => {
+            wait_until(timeout, || survey().ok().is_none_or(|deployment| is_ok(&deployment)));
+        }
         Action::Recover => {
             let (access, is_json, report) = (&access, options.json, &report);
             let recovery = Recovery { options: &options.recover, access, timeout, is_json, report };
@@ -97,12 +99,15 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
     let deployment = survey()?;
     let mut risks = crate::doctor::risks(&deployment);
     risks.retain(|risk| risk.check.starts_with("lossless") || risk.check == "unreachable");
-    match options.json {
-        true => println!("{:#}", json(&deployment, &risks)),
-        false => text(&deployment, &risks).iter().for_each(|line| report(line)),
+    if options.json {
+        println!("{:#}", json(&deployment, &risks));
+    } else {
+        for line in text(&deployment, &risks) {
+            report(&line);
+        }
     }
     Ok(match options.action {
-        Action::Status => risks.iter().all(|it| it.severity != Severity::Critical),
+        Action::Status => risks.iter().all(|risk| risk.severity != Severity::Critical),
         Action::Wait => is_ok(&deployment),
         _ => true,
     })
@@ -110,8 +115,11 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
 
 /// Whether every shard has a serving primary and an in-sync replica.
 fn is_ok(deployment: &Deployment) -> bool {
-    let is_ok =
-        |shard| deployment.lossless(shard).is_some_and(|it| it.state == State::Ok && it.is_serving);
+    let is_ok = |shard| {
+        deployment
+            .lossless(shard)
+            .is_some_and(|status| status.state == State::Ok && status.is_serving)
+    };
     deployment.serving().next().is_some() && deployment.serving().all(is_ok)
 }
 
@@ -145,7 +153,7 @@ fn text(deployment: &Deployment, risks: &[Risk]) -> Vec<String> {
     let total = deployment.serving().count();
     let on = deployment.serving().filter(|shard| deployment.lossless(shard).is_some()).count();
     let is_unknown =
-        |shard: &&Shard| shard.servers().all(|it| deployment.nodes[it].reading().is_none());
+        |shard: &&Shard| shard.servers().all(|node| deployment.nodes[node].reading().is_none());
     let unknown = deployment.serving().filter(is_unknown).count();
     let summary = match on {
         _ if unknown > 0 => format!(

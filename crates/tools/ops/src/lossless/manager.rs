@@ -1,11 +1,11 @@
 //! Changes the mode or the witnesses of each shard, waits for its replicas, and saves the result.
 
-use crate::doctor::lossless::Status;
-use crate::doctor::{Access, Deployment, Kind, Node, Reading, Role, Shard, name};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::{server, witnesses};
 use client::{Address, Code, Credentials};
 use std::time::{Duration, Instant};
+use survey::lossless::Status;
+use survey::{Access, Deployment, Kind, Node, Reading, Role, Shard, name};
 
 /// How long replicas may take to follow a change, unless [`Manager::timeout`] is set.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -41,7 +41,7 @@ struct Change<'d> {
 impl<'r> Manager<'r> {
     /// Surveys the deployment of `seed`.
     pub fn new(seed: &Address, access: &Access, report: &'r dyn Fn(&str)) -> Self {
-        let deployment = crate::doctor::survey(seed, access);
+        let deployment = survey::survey(seed, access);
         Manager { deployment, timeout: DEFAULT_TIMEOUT, access: access.clone(), report }
     }
 
@@ -56,7 +56,7 @@ impl<'r> Manager<'r> {
         self.check_supported()?;
         self.check_complete()?;
         let current = |shard| Some(deployment.lossless(shard)?.witness_addresses());
-        let current = |shard| current(shard).filter(|it| [3, 5].contains(&it.len()));
+        let current = |shard| current(shard).filter(|list| [3, 5].contains(&list.len()));
         let common = settings.witnesses.clone().or_else(|| deployment.serving().find_map(current));
         let common = common.or_else(|| witnesses::choose(deployment));
         let common = common.ok_or_else(|| Error::Refused(TOO_FEW_WITNESSES.into()))?;
@@ -115,7 +115,7 @@ impl<'r> Manager<'r> {
     /// No other node can be a witness, or a shard cannot be changed now.
     pub fn replace_witness(&self, node_id: &str, dry_run: bool) -> Result<()> {
         let deployment = &self.deployment;
-        let has_id = |node: &&Node| node.id.as_deref().is_some_and(|it| it == node_id);
+        let has_id = |node: &&Node| node.id.as_deref().is_some_and(|id| id == node_id);
         let Some(leaving) = deployment.nodes.iter().find(has_id) else {
             let text = format!("Cannot read whether node {node_id} is a witness");
             return Err(Error::Incomplete(text));
@@ -123,10 +123,12 @@ impl<'r> Manager<'r> {
         let (mut changes, mut reported) = (Vec::new(), Vec::new());
         for shard in &deployment.shards {
             let Some(mut list) = self.configured_witnesses(shard) else { continue };
-            let Some(index) = list.iter().position(|it| leaving.is_at(it)) else { continue };
+            let Some(index) = list.iter().position(|witness| leaving.is_at(witness)) else {
+                continue;
+            };
             if deployment.nodes[shard.primary].id == leaving.id {
                 continue;
-            } else if deployment.nodes[shard.primary].reading().is_some_and(|it| it.is_member()) {
+            } else if deployment.nodes[shard.primary].reading().is_some_and(Reading::is_member) {
                 return Err(Error::Refused(format!(
                     "{} is a witness of a self-managing cluster. Use holdfast scale, or replace it \
                      in deployment-peers.",
@@ -153,11 +155,10 @@ impl<'r> Manager<'r> {
 
     /// The witnesses that a shard has, or will have once it gets slots.
     fn configured_witnesses(&self, shard: &Shard) -> Option<Vec<Address>> {
-        match self.deployment.has_keyspace(shard) {
-            true => Some(self.deployment.lossless(shard)?.witness_addresses()),
-            false => {
-                witnesses::parse(self.node(shard.primary).reading()?.lossless_directive()?).ok()
-            }
+        if self.deployment.has_keyspace(shard) {
+            Some(self.deployment.lossless(shard)?.witness_addresses())
+        } else {
+            witnesses::parse(self.node(shard.primary).reading()?.lossless_directive()?).ok()
         }
     }
 
@@ -220,9 +221,10 @@ impl<'r> Manager<'r> {
             return Ok(());
         }
         let replicas = self.deployment.lossless_replicas(shard);
-        for node in std::iter::once(shard.primary).chain(replicas).map(|it| self.node(it)) {
+        for node in std::iter::once(shard.primary).chain(replicas).map(|index| self.node(index)) {
             let link = node.reading().and_then(|reading| reading.link());
-            if node.lossless().is_none() || (!must_join && link.is_some_and(|it| it != "up")) {
+            if node.lossless().is_none() || (!must_join && link.is_some_and(|state| state != "up"))
+            {
                 continue;
             }
             let goal = if must_join { "in sync" } else { "updated" };
@@ -267,7 +269,11 @@ impl<'r> Manager<'r> {
         let mut servers = deployment.shards.iter().flat_map(|shard| self.configurable(shard));
         let is_shared = known.any(|index| self.node(index).role == Role::Sentinel)
             && servers.all(|node| node.reading().is_some_and(Reading::lacks_witness_password));
-        self.access.servers.credentials.as_ref().filter(|it| is_shared && it.user.is_none())
+        self.access
+            .servers
+            .credentials
+            .as_ref()
+            .filter(|credentials| is_shared && credentials.user.is_none())
     }
 
     fn set_credentials(&self, Credentials { user, password }: &Credentials) -> Result<()> {
@@ -306,7 +312,8 @@ impl<'r> Manager<'r> {
 
     fn check_supported(&self) -> Result<()> {
         let deployment = &self.deployment;
-        let found = deployment.shards.iter().flat_map(|it| deployment.asynchronous_candidates(it));
+        let found =
+            deployment.shards.iter().flat_map(|shard| deployment.asynchronous_candidates(shard));
         let describe = |index| {
             let (product, version) = self.node(index).reading()?.info.product();
             Some(format!("{} ({product} {version})", self.node(index).name()))
@@ -335,7 +342,8 @@ impl<'r> Manager<'r> {
                 return Err(Error::Refused(format!("{}: {error}", node.name())));
             }
         }
-        let is_monitored = |node: &Node| node.reading().is_some_and(|it| it.has_sentinels);
+        let is_monitored =
+            |node: &Node| node.reading().is_some_and(|reading| reading.has_sentinels);
         let is_off = deployment.shards.iter().all(|shard| deployment.lossless(shard).is_none());
         if deployment.kind == Kind::Replication
             && is_off

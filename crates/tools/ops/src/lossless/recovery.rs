@@ -4,8 +4,6 @@
 mod execute;
 mod report;
 
-use crate::discard::Proof;
-use crate::doctor::{Access, Deployment, Kind, Node};
 use crate::lossless::error::{Error, Result};
 use client::Address;
 use client::info::address;
@@ -13,6 +11,8 @@ use recovery::{Choices, Plan, Server, Step};
 use serde_json::json;
 use std::io::{BufRead, Write};
 use std::time::Duration;
+use survey::{Access, Deployment, Kind, Node};
+use transfer::discard::Proof;
 
 /// The options of `recover`.
 #[derive(clap::Args, Default, PartialEq)]
@@ -80,7 +80,9 @@ impl Recovery<'_> {
         let nonce = getrandom::u64().map_err(|error| Error::Refused(error.to_string()))?;
         let shown = self.plan(survey()?, nonce)?;
         self.check_choice(&shown)?;
-        report::lines(&shown).iter().for_each(|line| (self.report)(line));
+        for line in report::lines(&shown) {
+            (self.report)(&line);
+        }
         let is_applied = !shown.plan.steps.is_empty() && !self.options.dry_run;
         if is_applied {
             self.check_support(&shown)?;
@@ -138,7 +140,7 @@ impl Recovery<'_> {
         if plan.shards.iter().any(|shard| is_kept(shard.chosen)) || nodes.iter().any(is_recovered) {
             return Ok(());
         }
-        let name = crate::doctor::name(keep);
+        let name = survey::name(keep);
         Err(Error::Refused(format!("{name} is no running server of a shard that is down.")))
     }
 
@@ -160,7 +162,7 @@ impl Recovery<'_> {
             read = nodes.len();
             let Some(address) = wanted.pop() else { return nodes };
             if !nodes.iter().any(|node| node.is_at(&address)) {
-                for node in crate::doctor::survey(&address, self.access).nodes {
+                for node in survey::survey(&address, self.access).nodes {
                     merge(&mut nodes, node);
                 }
             }

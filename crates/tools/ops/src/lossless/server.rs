@@ -1,11 +1,11 @@
 //! The requests that change or wait for one server.
 
-use crate::doctor::Node;
-use crate::doctor::lossless::Status;
 use crate::lossless::error::{Error, Result};
 use client::info::Info;
 use client::{Code, Connector, Endpoint, wait_until};
 use std::time::{Duration, Instant};
+use survey::Node;
+use survey::lossless::Status;
 
 /// A primary replies to a change within 5 s, once its witnesses have stored it.
 pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);

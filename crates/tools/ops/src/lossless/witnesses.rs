@@ -1,9 +1,9 @@
 //! Parses lists of witnesses, and chooses witnesses among the processes of a deployment.
 
-use crate::doctor::{Deployment, Node, Role, name};
 use client::{Address, address};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use survey::{Deployment, Node, Role, name};
 
 /// A process that could be a witness.
 #[derive(Clone, Debug)]
@@ -63,16 +63,20 @@ pub(crate) fn successor(
     leaving: &Node,
 ) -> Option<Address> {
     let mut candidates = candidates(deployment);
-    let taken: Vec<usize> = witnesses.iter().filter_map(|it| deployment.find(it)).collect();
-    candidates.retain(|it| deployment.find(&it.address).is_some_and(|it| !taken.contains(&it)));
+    let taken: Vec<usize> =
+        witnesses.iter().filter_map(|witness| deployment.find(witness)).collect();
+    candidates.retain(|candidate| {
+        deployment.find(&candidate.address).is_some_and(|index| !taken.contains(&index))
+    });
     let staying = witnesses.iter().filter(|witness| !leaving.is_at(witness));
     let used: Vec<String> = staying.map(|witness| deployment.host_of(witness).into()).collect();
     take_best(&mut candidates, &used).map(|best| best.address)
 }
 
 fn take_best(candidates: &mut Vec<Candidate>, used_hosts: &[String]) -> Option<Candidate> {
-    let cost =
-        |it: &Candidate| (used_hosts.iter().filter(|host| **host == it.host).count(), it.rank);
+    let cost = |candidate: &Candidate| {
+        (used_hosts.iter().filter(|host| **host == candidate.host).count(), candidate.rank)
+    };
     let best = (0..candidates.len()).min_by_key(|index| cost(&candidates[*index]))?;
     Some(candidates.remove(best))
 }
@@ -81,7 +85,8 @@ fn take_best(candidates: &mut Vec<Candidate>, used_hosts: &[String]) -> Option<C
 fn candidates(deployment: &Deployment) -> Vec<Candidate> {
     let is_local = |address: &Address| is_loopback(deployment.host_of(address));
     let candidate = |(index, node): (usize, &Node)| {
-        let has_keyspace = deployment.shard_of(index).is_some_and(|it| deployment.has_keyspace(it));
+        let has_keyspace =
+            deployment.shard_of(index).is_some_and(|shard| deployment.has_keyspace(shard));
         // No client keeps a Sentinel busy, and a cluster needs a majority of its primaries anyway.
         let rank = match node.role {
             Role::Sentinel => node.reading()?.info.field("holdfast_version").map(|_| 0)?,
@@ -97,8 +102,8 @@ fn candidates(deployment: &Deployment) -> Vec<Candidate> {
     };
     let mut all: Vec<_> = deployment.nodes.iter().enumerate().filter_map(candidate).collect();
     // On another host, a loopback address means another process.
-    if all.iter().any(|it| !is_loopback(&it.host)) {
-        all.retain(|it| !is_loopback(&it.host));
+    if all.iter().any(|candidate| !is_loopback(&candidate.host)) {
+        all.retain(|candidate| !is_loopback(&candidate.host));
     }
     all
 }
@@ -117,7 +122,7 @@ mod tests {
             let address = address::parse(word).unwrap();
             Candidate { host: address.0.clone(), rank: address.1 as u8, address }
         };
-        spread(addresses.split(' ').map(candidate).collect()).map(|it| text(&it))
+        spread(addresses.split(' ').map(candidate).collect()).map(|witnesses| text(&witnesses))
     }
 
     #[test]

@@ -18,7 +18,8 @@ pub(super) fn named(seed: &Address, samples: &Samples) -> Vec<Address> {
 fn members(seed: &Address, samples: &Samples) -> Vec<(Address, Line)> {
     let Some((host, text)) = best_view(seed, samples) else { return Vec::new() };
     // The seed may be reachable only at the address that was given.
-    let seed_id = samples.get(seed).and_then(|it| it.latest.as_deref()?.own_line(&seed.0));
+    let seed_id =
+        samples.get(seed).and_then(|reading| reading.latest.as_deref()?.own_line(&seed.0));
     let address = |line: &Line| match &seed_id {
         Some(own) if own.id == line.id => seed.clone(),
         // Its host is unknown too.

@@ -11,7 +11,9 @@ use std::collections::BTreeMap;
 pub(super) fn peers(reading: &Reading) -> Vec<Address> {
     let mut peers: Vec<Address> = reading.replicas().map(|(address, _)| address).collect();
     peers.extend(reading.primary().into_iter().chain(reading.waiting_replicas()));
-    peers.extend(reading.info.with_prefix("deployment_member").filter_map(|(_, it)| address(it)));
+    peers.extend(
+        reading.info.with_prefix("deployment_member").filter_map(|(_, line)| address(line)),
+    );
     for group in &reading.groups {
         peers.extend(group.primary.ip_and_port());
         peers.extend(group.replicas.iter().chain(&group.sentinels).cloned());
@@ -24,7 +26,8 @@ pub(super) fn peers(reading: &Reading) -> Vec<Address> {
 pub(super) fn assemble(kind: Kind, seed: &Address, samples: &Samples) -> Deployment {
     let nodes = distinct(seed, samples);
     let mut deployment = Deployment { kind, nodes, ..Deployment::default() };
-    let relations: Vec<_> = deployment.nodes.iter().map(|it| relation(&deployment, it)).collect();
+    let relations: Vec<_> =
+        deployment.nodes.iter().map(|node| relation(&deployment, node)).collect();
     for (node, relation) in deployment.nodes.iter_mut().zip(relations) {
         (node.role, node.primary) = relation;
     }
@@ -39,9 +42,13 @@ pub(super) fn assemble(kind: Kind, seed: &Address, samples: &Samples) -> Deploym
 fn distinct(seed: &Address, samples: &Samples) -> Vec<Node> {
     let mut nodes: Vec<Node> = Vec::new();
     let mut indexes: BTreeMap<String, usize> = BTreeMap::new();
-    for address in std::iter::once(seed).chain(samples.keys().filter(|it| *it != seed)) {
+    for address in std::iter::once(seed).chain(samples.keys().filter(|address| *address != seed)) {
         let mut new = node(address, samples);
-        let run_id = new.latest.as_deref().and_then(|it| it.info.field("run_id")).map(String::from);
+        let run_id = new
+            .latest
+            .as_deref()
+            .and_then(|reading| reading.info.field("run_id"))
+            .map(String::from);
         let keys = [Some(format!("{}:{}", new.host, address.1)), run_id];
         let known = keys.iter().flatten().find_map(|key| indexes.get(key).copied());
         indexes.extend(keys.into_iter().flatten().map(|key| (key, known.unwrap_or(nodes.len()))));
@@ -60,9 +67,9 @@ fn distinct(seed: &Address, samples: &Samples) -> Vec<Node> {
 
 /// A node's role and primary: by its own last reading, or else by the server that lists it.
 fn relation(deployment: &Deployment, node: &Node) -> (Role, Option<usize>) {
-    let is_elected = |it: &Node| {
-        it.reading().is_some_and(Reading::is_member)
-            && it.lossless().is_some_and(|it| it.is_serving)
+    let is_elected = |node: &Node| {
+        node.reading().is_some_and(Reading::is_member)
+            && node.lossless().is_some_and(|status| status.is_serving)
     };
     // In a replica set, a server that is down has been replaced, whatever it was before.
     let is_replaced =
@@ -71,19 +78,19 @@ fn relation(deployment: &Deployment, node: &Node) -> (Role, Option<usize>) {
     if elected.is_some() && is_replaced {
         return (Role::Replica, elected);
     }
-    let is_spare = |it: usize| deployment.nodes[it].reading().is_some_and(Reading::is_spare);
+    let is_spare = |index: usize| deployment.nodes[index].reading().is_some_and(Reading::is_spare);
     match node.latest.as_deref() {
         Some(reading) if reading.is_sentinel() => (Role::Sentinel, None),
         Some(reading) => match reading.primary().map(|primary| deployment.find(&primary)) {
             // An empty server has taken the address of a member's primary.
-            Some(Some(it)) if reading.is_member() && is_spare(it) => (Role::Replica, elected),
+            Some(Some(index)) if reading.is_member() && is_spare(index) => (Role::Replica, elected),
             Some(primary) => (Role::Replica, primary),
             None => (Role::Primary, None),
         },
         None => {
             let lists = |reading: &Reading| {
                 let connected = reading.replicas().map(|(address, _)| address);
-                connected.chain(reading.waiting_replicas()).any(|it| node.is_at(&it))
+                connected.chain(reading.waiting_replicas()).any(|address| node.is_at(&address))
             };
             let mut others = deployment.nodes.iter();
             let primary = others.position(|other| other.latest.as_deref().is_some_and(lists));
@@ -124,8 +131,10 @@ fn groups(deployment: &mut Deployment) -> Vec<Shard> {
     let shards = views.into_iter().filter_map(|(name, views)| group(deployment, name, &views));
     let shards: Vec<Shard> = shards.collect();
     for shard in &shards {
-        let roles = shard.replicas.iter().map(|&it| (it, Role::Replica, Some(shard.primary)));
-        let roles = roles.chain(shard.sentinels.iter().map(|&it| (it, Role::Sentinel, None)));
+        let roles =
+            shard.replicas.iter().map(|&replica| (replica, Role::Replica, Some(shard.primary)));
+        let roles =
+            roles.chain(shard.sentinels.iter().map(|&sentinel| (sentinel, Role::Sentinel, None)));
         for (index, role, primary) in roles.chain([(shard.primary, Role::Primary, None)]) {
             let node = &mut deployment.nodes[index];
             if node.error.is_some() {
@@ -144,7 +153,7 @@ fn group(deployment: &Deployment, name: &str, views: &[(usize, &Group)]) -> Opti
     let primary = deployment.find(&view.primary.ip_and_port()?)?;
     let indexes = |addresses: &[Address], own: Option<usize>| {
         let found = addresses.iter().filter_map(|address| deployment.find(address));
-        let mut indexes: Vec<usize> = found.chain(own).filter(|it| *it != primary).collect();
+        let mut indexes: Vec<usize> = found.chain(own).filter(|index| *index != primary).collect();
         indexes.sort_unstable();
         indexes.dedup();
         indexes

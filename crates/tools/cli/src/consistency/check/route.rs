@@ -92,7 +92,7 @@ pub(super) fn find(
     let mut of_sentinels =
         connector.with_credentials(password.map(|password| Credentials { user, password }));
     let first =
-        |it: &Connector| Sentinels::new(addresses.clone(), it.with_timeout(CONNECT_TIMEOUT));
+        |base: &Connector| Sentinels::new(addresses.clone(), base.with_timeout(CONNECT_TIMEOUT));
     // The servers of a replica set are their own Sentinels.
     if watched.sentinel_pass.is_none()
         && first(&of_sentinels).names().is_err_and(|error| error.is_authentication())

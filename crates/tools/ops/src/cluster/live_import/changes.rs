@@ -1,12 +1,12 @@
 //! Tracks the keys that a source's replication stream changes.
 
-use crate::transfer::peer::Peer;
 use client::reason;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
+use transfer::peer::Peer;
 use wire::command::{self, CommandId, Group};
 use wire::value::Value;
 

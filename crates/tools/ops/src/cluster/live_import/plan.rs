@@ -3,12 +3,12 @@
 use crate::cluster::arguments::Options;
 use crate::cluster::error::{Error, Result};
 use crate::cluster::import;
-use crate::transfer::peer::Peer;
 use client::reply::text;
 use client::{Code, Connector, Credentials, Endpoint, Error as ClientError};
 use proxy::pools::{Distribution, NutcrackerConfig, Pool, PoolAddress, Ring};
 use std::io::ErrorKind;
 use std::path::Path;
+use transfer::peer::Peer;
 use wire::value::Value;
 
 /// The pool to import, and how to reach its servers and proxies.
@@ -90,9 +90,10 @@ fn endpoint(address: PoolAddress) -> Endpoint {
 fn parse_endpoints<'w>(words: impl Iterator<Item = &'w str>) -> Result<Vec<Endpoint>> {
     let mut addresses = Vec::new();
     for word in words.map(str::trim) {
-        let address = match word.starts_with('/') {
-            true => Endpoint::Unix(word.into()),
-            false => Endpoint::Tcp(client::address::parse(word).map_err(|it| it.to_string())?),
+        let address = if word.starts_with('/') {
+            Endpoint::Unix(word.into())
+        } else {
+            Endpoint::Tcp(client::address::parse(word).map_err(|error| error.to_string())?)
         };
         if !addresses.contains(&address) {
             addresses.push(address);
@@ -124,10 +125,12 @@ fn advice(error: &ClientError) -> &'static str {
         ClientError::Unexpected(..) => true,
         _ => error.is(Code::UnknownCommand),
     };
-    match is_foreign {
-        true => "\n*** Only Holdfast's proxy can switch: put it in that place first.",
-        false if error.is(Code::NoAuth) => "\n*** Give the pool's password with -a.",
-        false => "",
+    if is_foreign {
+        "\n*** Only Holdfast's proxy can switch: put it in that place first."
+    } else if error.is(Code::NoAuth) {
+        "\n*** Give the pool's password with -a."
+    } else {
+        ""
     }
 }
 

@@ -3,14 +3,14 @@
 use super::changes::Changes;
 use super::plan::Plan;
 use crate::cluster::{Error, import};
-use crate::discard::Proof;
-use crate::transfer::peer::Peer;
-use crate::transfer::target::{Expiry, Target};
 use client::{Endpoint, reason, snapshot};
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use store::rdb::{Item, Reader, Settings, payload};
+use transfer::discard::Proof;
+use transfer::peer::Peer;
+use transfer::target::{Expiry, Target};
 use wire::request::encode;
 use wire::value::Value;
 

@@ -3,10 +3,10 @@
 
 use super::plan::Plan;
 use crate::cluster::Error;
-use crate::transfer::peer::Peer;
-use crate::transfer::target::Target;
 use client::Code;
 use proxy::MigrationMarkers;
+use transfer::peer::Peer;
+use transfer::target::Target;
 use wire::value::Value;
 
 /// Coordinates the cutover through marker keys in the cluster.

@@ -25,7 +25,8 @@ fn users(report: &mut Report<'_>, servers: impl Iterator<Item = usize>) {
     let deployment = report.deployment;
     let known = servers.filter_map(|node| Some((node, &rules(deployment, node)?.users)));
     let known: Vec<_> = known.filter(|(_, users)| !users.is_empty()).collect();
-    let product = |node: usize| deployment.nodes[node].reading().map(|it| it.info.product());
+    let product =
+        |node: usize| deployment.nodes[node].reading().map(|reading| reading.info.product());
     // Other products and versions word the same permissions differently.
     let is_mixed = known.windows(2).any(|pair| product(pair[0].0) != product(pair[1].0));
     let is_compared = |rule: &&String| {
@@ -53,7 +54,9 @@ fn users(report: &mut Report<'_>, servers: impl Iterator<Item = usize>) {
     }
     let remedy = "Users are not replicated. Run the same ACL SETUSER on every server, also on \
                   replicas, and save it with ACL SAVE or CONFIG REWRITE.";
-    findings.into_iter().for_each(|it| report.add("acl", Severity::Warning, it, remedy));
+    for finding in findings {
+        report.add("acl", Severity::Warning, finding, remedy);
+    }
 }
 
 /// A link that is up has authenticated earlier, and any server may become the primary.

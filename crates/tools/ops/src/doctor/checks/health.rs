@@ -22,53 +22,58 @@ const RESYNC: &str = "Find the failed command in the replica's log and remove it
 const DISK: &str = "Free disk space or repair the permissions of 'dir'. The log names the error.";
 const CERTIFICATE_WARNING_SECONDS: i64 = 14 * 24 * 3600;
 
+/// Whether the node reports a field of INFO, and its value is not the healthy one.
+fn is_other_than(reading: &Reading, field: &str, healthy: &str) -> bool {
+    reading.info.field(field).is_some_and(|value| value != healthy)
+}
+
 const SYMPTOMS: &[Symptom] = &[
     Symptom {
         check: "diverged-replica",
         severity: Severity::Critical,
-        is_present: |it| it.info.field("master_diverged") == Some("1"),
+        is_present: |reading| reading.info.field("master_diverged") == Some("1"),
         message: "could not apply a command from the primary, so its data differs",
         remedy: RESYNC,
     },
     Symptom {
         check: "diverged-replica",
         severity: Severity::Critical,
-        is_present: |it| it.info.field("master_refused").is_some(),
+        is_present: |reading| reading.info.field("master_refused").is_some(),
         message: "has data that the primary lost, and refuses to resync",
         remedy: "Decide which data to keep, and follow master_refused_hint in its INFO.",
     },
     Symptom {
         check: "diverged-replica",
         severity: Severity::Critical,
-        is_present: |it| it.info.field("refusing_replicas").is_some(),
+        is_present: |reading| reading.info.field("refusing_replicas").is_some(),
         message: "has lost data that a replica still has, and that replica refuses to resync",
         remedy: "Decide which data to keep, and follow refusing_replicas_hint in its INFO.",
     },
     Symptom {
         check: "diverged-replica",
         severity: Severity::Warning,
-        is_present: |it| it.info.field("unexpected_error_replies").is_some_and(|it| it != "0"),
+        is_present: |reading| is_other_than(reading, "unexpected_error_replies", "0"),
         message: "has had errors in replication or while loading its AOF, so its data may differ",
         remedy: RESYNC,
     },
     Symptom {
         check: "cluster-down",
         severity: Severity::Critical,
-        is_present: |it| it.info.field("cluster_state").is_some_and(|it| it != "ok"),
+        is_present: |reading| is_other_than(reading, "cluster_state", "ok"),
         message: "reports cluster_state:fail and rejects commands",
         remedy: "Restore the network, or follow the remedies for unreachable primaries and slots.",
     },
     Symptom {
         check: "persistence",
         severity: Severity::Critical,
-        is_present: |it| it.info.field("unsaved_state_files").is_some(),
+        is_present: |reading| reading.info.field("unsaved_state_files").is_some(),
         message: "cannot save its cluster or lossless state, so it takes no part in failovers",
         remedy: DISK,
     },
     Symptom {
         check: "unowned-keys",
         severity: Severity::Warning,
-        is_present: |it| it.info.field("cluster_unowned_keys").is_some_and(|it| it != "0"),
+        is_present: |reading| is_other_than(reading, "cluster_unowned_keys", "0"),
         message: "has keys in slots that it does not own, and does not serve them",
         remedy: "List the slots with holdfast cluster check --search-multiple-owners. Move the \
                  keys to their owners with holdfast cluster fix and the same option, or delete \
@@ -77,14 +82,14 @@ const SYMPTOMS: &[Symptom] = &[
     Symptom {
         check: "persistence",
         severity: Severity::Critical,
-        is_present: |it| it.info.field("aof_last_write_status").is_some_and(|it| it != "ok"),
+        is_present: |reading| is_other_than(reading, "aof_last_write_status", "ok"),
         message: "cannot write its AOF and rejects writes",
         remedy: DISK,
     },
     Symptom {
         check: "persistence",
         severity: Severity::Critical,
-        is_present: |it| it.info.field("rdb_last_bgsave_status").is_some_and(|it| it != "ok"),
+        is_present: |reading| is_other_than(reading, "rdb_last_bgsave_status", "ok"),
         message: "could not save its last snapshot, and may reject writes",
         remedy: DISK,
     },
@@ -102,14 +107,14 @@ const LIMITS: &[Symptom] = &[
     Symptom {
         check: "loading",
         severity: Severity::Critical,
-        is_present: |it| !it.info.is_replica() && it.is_loading(),
+        is_present: |reading| !reading.info.is_replica() && reading.is_loading(),
         message: "is loading its data, and rejects commands",
         remedy: "Wait, because a restart begins again. INFO persistence shows the progress.",
     },
     Symptom {
         check: "memory",
         severity: Severity::Critical,
-        is_present: |it| !it.info.is_replica() && is_nearly_full(it) == Some(true),
+        is_present: |reading| !reading.info.is_replica() && is_nearly_full(reading) == Some(true),
         message: "has used over 95% of maxmemory, at which noeviction rejects writes",
         remedy: "Raise maxmemory, delete keys, or choose another maxmemory-policy.",
     },
@@ -125,9 +130,13 @@ const LIMITS: &[Symptom] = &[
 
 pub(super) fn check(report: &mut Report<'_>) {
     unreachable(report);
-    SYMPTOMS.iter().for_each(|symptom| symptom.report(report));
+    for symptom in SYMPTOMS {
+        symptom.report(report);
+    }
     links(report);
-    LIMITS.iter().for_each(|symptom| symptom.report(report));
+    for symptom in LIMITS {
+        symptom.report(report);
+    }
     if report.deployment.kind == Kind::Cluster {
         slots(report);
         unknown_replicas(report);
@@ -147,9 +156,10 @@ fn unknown_replicas(report: &mut Report<'_>) {
     };
     let views = Vec::from_iter(deployment.serving().filter_map(|shard| view(shard.primary)));
     let replicas = deployment.serving().flat_map(|shard| &shard.replicas);
-    for &replica in replicas.filter(|it| reading(**it).is_some()) {
+    for &replica in replicas.filter(|replica| reading(**replica).is_some()) {
         let id = deployment.nodes[replica].id.as_deref().unwrap_or_default();
-        let unaware = Vec::from_iter(views.iter().filter(|it| !it.1.contains(id)).map(|it| it.0));
+        let unaware =
+            Vec::from_iter(views.iter().filter(|view| !view.1.contains(id)).map(|view| view.0));
         if !unaware.is_empty() {
             let (replica, unaware) = (report.name(replica), report.names(&unaware));
             let message =
@@ -164,10 +174,10 @@ fn unknown_replicas(report: &mut Report<'_>) {
 fn links(report: &mut Report<'_>) {
     let deployment = report.deployment;
     let is_linked =
-        |node: &Node| node.reading().and_then(Reading::link).is_none_or(|it| it == "up");
-    let unlinked = (0..deployment.nodes.len()).filter(|it| !is_linked(&deployment.nodes[*it]));
+        |node: &Node| node.reading().and_then(Reading::link).is_none_or(|link| link == "up");
+    let unlinked = (0..deployment.nodes.len()).filter(|node| !is_linked(&deployment.nodes[*node]));
     let (syncing, down): (Vec<usize>, Vec<usize>) =
-        unlinked.partition(|it| deployment.is_syncing(&deployment.nodes[*it]));
+        unlinked.partition(|node| deployment.is_syncing(&deployment.nodes[*node]));
     let remedy =
         "Check the primary, the network and masterauth. The replica's log names the error.";
     add_for(
@@ -187,12 +197,13 @@ fn sentinel_views(report: &mut Report<'_>) {
     let nodes = &report.deployment.nodes;
     // A lossless primary that cannot serve is rightly considered down.
     let is_up = |node: &Node| {
-        !node.is_down() && node.lossless().is_none_or(|it| !it.is_on() || it.is_serving)
+        !node.is_down() && node.lossless().is_none_or(|status| !status.is_on() || status.is_serving)
     };
     for shard in report.deployment.serving().filter(|shard| is_up(&nodes[shard.primary])) {
         let sees_it_down = |sentinel: &usize| {
-            let flags =
-                nodes[*sentinel].reading().and_then(|it| it.group(&shard.name)?.text("flags"));
+            let flags = nodes[*sentinel]
+                .reading()
+                .and_then(|reading| reading.group(&shard.name)?.text("flags"));
             flags.is_some_and(|flags| flags.contains("s_down"))
         };
         let found: Vec<usize> = shard.sentinels.iter().copied().filter(sees_it_down).collect();
@@ -247,7 +258,7 @@ fn certificate_expires(reading: &Reading) -> bool {
         let field = |name| reading.info.field(&format!("tls_{kind}_cert_{name}"));
         let seconds = field("expires_in_seconds").and_then(|text| text.parse::<i64>().ok());
         field("serial") != Some("none")
-            && seconds.is_some_and(|it| it < CERTIFICATE_WARNING_SECONDS)
+            && seconds.is_some_and(|left| left < CERTIFICATE_WARNING_SECONDS)
     })
 }
 
@@ -273,7 +284,7 @@ fn unreachable(report: &mut Report<'_>) {
             _ if serves => "Restart it, or repair the network.",
             Kind::Cluster => "Restart it. If it is gone for good, run holdfast cluster del-node.",
             // Sentinels learn of the replicas from the primary.
-            Kind::Sentinel if deployment.serving().any(|it| !deployment.is_served(it)) => {
+            Kind::Sentinel if deployment.serving().any(|shard| !deployment.is_served(shard)) => {
                 "Restart it, or repair the network."
             }
             Kind::Sentinel => {
@@ -282,7 +293,8 @@ fn unreachable(report: &mut Report<'_>) {
             Kind::Replication => "Restart it, or repair the network.",
         };
         let message = format!("{role} {} cannot be read: {error}", node.name());
-        let command = shard.filter(|_| node.is_down()).map(|it| outage::remedy(deployment, it));
+        let command =
+            shard.filter(|_| node.is_down()).map(|shard| outage::remedy(deployment, shard));
         let remedy = [Some(remedy.into()), command].into_iter().flatten().collect::<Vec<_>>();
         report.add("unreachable", Severity::critical_if(serves), message, &remedy.join(" "));
     }
@@ -324,7 +336,7 @@ fn not_checked(report: &mut Report<'_>) {
         let monitored = Symptom {
             check: "not-checked",
             severity: Severity::Warning,
-            is_present: |it| it.has_sentinels,
+            is_present: |reading| reading.has_sentinels,
             message: "is monitored by Sentinels, which were not checked",
             remedy: "Give the address of a Sentinel instead.",
         };

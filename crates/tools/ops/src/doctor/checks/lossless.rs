@@ -36,16 +36,19 @@ pub(super) fn check(report: &mut Report<'_>) {
     slow_failover(report, &shards);
     failed_witnesses(report, &shards);
     let sets: BTreeSet<_> = shards.iter().map(|(_, status)| status.witness_addresses()).collect();
-    sets.iter().for_each(|witnesses| witness_hosts(report, witnesses));
+    for witnesses in &sets {
+        witness_hosts(report, witnesses);
+    }
 }
 
 /// A primary that has lost its state file and its directives has left the shard unnoticed.
 fn asynchronous_primary(report: &mut Report<'_>, shard: &Shard) {
     let nodes = &report.deployment.nodes;
     let is_blocked =
-        |it: &usize| nodes[*it].lossless().is_some_and(|it| it.state == State::Blocked);
+        |node: &usize| nodes[*node].lossless().is_some_and(|status| status.state == State::Blocked);
     let blocked: Vec<usize> = shard.replicas.iter().copied().filter(is_blocked).collect();
-    if !blocked.is_empty() && nodes[shard.primary].lossless().is_some_and(|it| !it.is_on()) {
+    if !blocked.is_empty() && nodes[shard.primary].lossless().is_some_and(|status| !status.is_on())
+    {
         let (primary, replicas) = (nodes[shard.primary].name(), report.names(&blocked));
         let message =
             format!("Lossless mode is off on the primary {primary}, but not on {replicas}.");
@@ -68,7 +71,8 @@ fn superseded_servers(report: &mut Report<'_>) {
 fn state(report: &mut Report<'_>, shard: &Shard, status: &Status) {
     let deployment = report.deployment;
     let primary = deployment.nodes[shard.primary].reading().filter(|_| !status.is_in_sync);
-    let is_restored = primary.is_some_and(|it| it.info.field("startup_data") == Some("restored"));
+    let is_restored =
+        primary.is_some_and(|reading| reading.info.field("startup_data") == Some("restored"));
     let recover = |first: &str| format!("{first} {}", outage::recover(deployment, shard));
     let remedy = match status.state {
         State::Off | State::Ok => return,
@@ -80,7 +84,7 @@ fn state(report: &mut Report<'_>, shard: &Shard, status: &Status) {
         State::Blocked | State::Lost => recover("Start every server of the shard."),
     };
     let severity = Severity::critical_if(status.state != State::Degraded);
-    let reason = status.reason.as_deref().map(|it| format!(": {}", it.trim_end_matches('.')));
+    let reason = status.reason.as_deref().map(|text| format!(": {}", text.trim_end_matches('.')));
     let (state, reason) = (status.state.name(), reason.unwrap_or_default());
     let message = format!("Shard {} is {state}{reason}.", shard.name);
     report.add("lossless-state", severity, message, &remedy);
@@ -90,7 +94,9 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, status: &Status) {
     let deployment = report.deployment;
     // Other checks report the replicas that are unreachable or disconnected.
     let mut behind = deployment.out_of_sync(shard, status);
-    behind.retain(|it| deployment.nodes[*it].reading().is_some_and(|it| it.link() != Some("down")));
+    behind.retain(|replica| {
+        deployment.nodes[*replica].reading().is_some_and(|reading| reading.link() != Some("down"))
+    });
     behind.retain(|index| {
         let node = &deployment.nodes[*index];
         let Some(why) = node.lossless().and_then(|own| own.exclusion) else { return true };
@@ -121,7 +127,7 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, status: &Status) {
 
 fn unsaved_directives(report: &mut Report<'_>, shard: &Shard) {
     let nodes = &report.deployment.nodes;
-    let is_unsaved = |it: &usize| nodes[*it].lossless().is_some_and(|it| it.is_unsaved);
+    let is_unsaved = |node: &usize| nodes[*node].lossless().is_some_and(|status| status.is_unsaved);
     let unsaved: Vec<usize> = shard.servers().filter(is_unsaved).collect();
     if !unsaved.is_empty() {
         let message = format!(
@@ -142,13 +148,15 @@ fn modes(report: &mut Report<'_>) {
     }
     let is_off = |shard: &&Shard| {
         deployment.nodes[shard.primary].reading().is_some_and(|reading| {
-            match deployment.has_keyspace(shard) {
-                true => deployment.lossless(shard).is_none(),
-                false => !reading.config.0.is_empty() && reading.lossless_directive().is_none(),
+            if deployment.has_keyspace(shard) {
+                deployment.lossless(shard).is_none()
+            } else {
+                !reading.config.0.is_empty() && reading.lossless_directive().is_none()
             }
         })
     };
-    let off: Vec<usize> = deployment.shards.iter().filter(is_off).map(|it| it.primary).collect();
+    let off: Vec<usize> =
+        deployment.shards.iter().filter(is_off).map(|shard| shard.primary).collect();
     if !off.is_empty() {
         let message =
             format!("Lossless mode is off on {}, but on in other shards.", report.names(&off));
@@ -173,8 +181,10 @@ fn slow_failover(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
 
 fn failed_witnesses(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
     let witnesses = shards.iter().flat_map(|(_, status)| &status.witnesses);
-    let failed: BTreeSet<_> =
-        witnesses.filter(|it| !it.is_ok()).map(|it| (&it.address, it.state.as_str())).collect();
+    let failed: BTreeSet<_> = witnesses
+        .filter(|witness| !witness.is_ok())
+        .map(|witness| (&witness.address, witness.state.as_str()))
+        .collect();
     let is_blocked = shards.iter().any(|(_, status)| !status.has_witness_majority());
     // The other checks report a shard that has stopped already.
     let stops_at_next_failure = shards.iter().any(|(_, status)| status.has_bare_witness_majority());
@@ -210,9 +220,10 @@ fn witness_hosts(report: &mut Report<'_>, witnesses: &[Address]) {
     );
     // A deployment on one host is for trying things out.
     let is_spread = report.deployment.nodes.iter().any(|node| node.host != host);
-    let remedy = match report.deployment.is_declared() {
-        true => "Run the servers on at least three hosts.".into(),
-        false => format!("Name witnesses on different hosts with {CHANGE_WITNESSES}."),
+    let remedy = if report.deployment.is_declared() {
+        "Run the servers on at least three hosts.".into()
+    } else {
+        format!("Name witnesses on different hosts with {CHANGE_WITNESSES}.")
     };
     report.add("lossless-witness", Severity::critical_if(is_spread), message, &remedy);
 }

@@ -6,9 +6,10 @@ use survey::Node;
 /// Reports the manager's sentence, or else that of the first server that has one.
 pub(super) fn check(report: &mut Report<'_>) {
     let deployment = report.deployment;
-    let readings = deployment.nodes.iter().filter_map(Node::reading).filter(|it| it.is_declared());
-    let Some(reading) = readings.min_by_key(|it| {
-        let field = |name| it.info.field(name);
+    let readings =
+        deployment.nodes.iter().filter_map(Node::reading).filter(|reading| reading.is_declared());
+    let Some(reading) = readings.min_by_key(|reading| {
+        let field = |name| reading.info.field(name);
         (field("deployment_manager").is_none(), field("deployment_state") != Some("waiting"))
     }) else {
         return;

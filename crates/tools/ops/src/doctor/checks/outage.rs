@@ -9,19 +9,20 @@ pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
     if deployment.lossless(shard).is_some() {
         return recover(deployment, shard);
     }
-    let offset = |it: &usize| deployment.nodes[*it].reading()?.info.number("master_repl_offset");
+    let offset =
+        |node: &usize| deployment.nodes[*node].reading()?.info.number("master_repl_offset");
     // A replica that has never synced does not know that its shard is lossless, and gets no votes.
     let needs_data = deployment.kind == Kind::Cluster
         && deployment.serving().any(|other| deployment.lossless(other).is_some());
-    let running = shard.servers().filter(|it| {
-        let reading = deployment.nodes[*it].reading();
-        reading.is_some_and(|it| !needs_data || it.info.databases().next().is_some())
+    let running = shard.servers().filter(|node| {
+        let reading = deployment.nodes[*node].reading();
+        reading.is_some_and(|reading| !needs_data || reading.info.databases().next().is_some())
     });
-    let Some(replica) = running.max_by_key(offset).map(|it| deployment.nodes[it].name()) else {
+    let Some(replica) = running.max_by_key(offset).map(|node| deployment.nodes[node].name()) else {
         return without_replica(deployment);
     };
     let is_monitored =
-        |it: usize| deployment.nodes[it].reading().is_some_and(|it| it.has_sentinels);
+        |node: usize| deployment.nodes[node].reading().is_some_and(|reading| reading.has_sentinels);
     match deployment.kind {
         Kind::Replication if shard.servers().any(is_monitored) => {
             String::from("Sentinels monitor these servers: run doctor with the address of one.")
@@ -50,21 +51,22 @@ pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
 /// The remedy for a lossless shard that has no serving primary.
 pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
     let mut nodes =
-        shard.sentinels.iter().copied().chain(shard.servers()).map(|it| &deployment.nodes[it]);
+        shard.sentinels.iter().copied().chain(shard.servers()).map(|node| &deployment.nodes[node]);
     let seed = nodes.find(|node| node.reading().is_some());
     let mut command =
-        format!("holdfast lossless recover {}", seed.map_or_else(String::new, |it| it.name()));
+        format!("holdfast lossless recover {}", seed.map_or_else(String::new, |node| node.name()));
     if deployment.kind == Kind::Sentinel && deployment.shards.len() > 1 {
         command += &format!(" --master {}", shard.name);
     }
-    let is_in_sync = |it: usize| deployment.nodes[it].lossless().is_some_and(|it| it.is_in_sync);
-    let risk = match deployment.lossless(shard).is_some_and(|it| it.has_witness_majority()) {
-        false => {
-            command += " --witnesses-lost";
-            "Acknowledged writes that only the unreachable servers have are lost"
-        }
-        true if shard.servers().any(is_in_sync) => "A copy is in sync, so no write is lost",
-        true => "Acknowledged writes that no running server has are lost",
+    let is_in_sync =
+        |node: usize| deployment.nodes[node].lossless().is_some_and(|status| status.is_in_sync);
+    let risk = if deployment.lossless(shard).is_none_or(|status| !status.has_witness_majority()) {
+        command += " --witnesses-lost";
+        "Acknowledged writes that only the unreachable servers have are lost"
+    } else if shard.servers().any(is_in_sync) {
+        "A copy is in sync, so no write is lost"
+    } else {
+        "Acknowledged writes that no running server has are lost"
     };
     format!("To end the outage now, run {command}, which shows its plan first. {risk}.")
 }
@@ -84,9 +86,9 @@ fn without_replica(deployment: &Deployment) -> String {
 
 fn has_majority(deployment: &Deployment) -> bool {
     let can_vote = |node: &Node| {
-        let unsaved = node.reading().and_then(|it| it.info.field("unsaved_state_files"));
+        let unsaved = node.reading().and_then(|reading| reading.info.field("unsaved_state_files"));
         !node.is_down() && unsaved.is_none()
     };
-    let voters = deployment.serving().filter(|it| can_vote(&deployment.nodes[it.primary]));
+    let voters = deployment.serving().filter(|shard| can_vote(&deployment.nodes[shard.primary]));
     2 * voters.count() > deployment.serving().count()
 }

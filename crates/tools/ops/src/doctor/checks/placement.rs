@@ -29,8 +29,9 @@ pub(super) fn check(report: &mut Report<'_>) {
                          cluster rebalance --primaries, or add a host.",
             };
             // Witnesses replace any number of primaries, and have their own check.
-            let is_witnessed =
-                |it| deployment.lossless(it).is_some_and(|it| it.has_witness_failover);
+            let is_witnessed = |shard| {
+                deployment.lossless(shard).is_some_and(|status| status.has_witness_failover)
+            };
             electorate.check(report, is_one_host || deployment.serving().all(is_witnessed));
         }
         Kind::Sentinel => {
@@ -66,15 +67,18 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
         // While the primary is down, so is every link.
         let is_linked = |reading: &Reading| reading.link() == Some("up") || primary.is_down();
         replica.role == Role::Replica
-            && lossless.as_ref().is_none_or(|it| report.deployment.is_in_sync(replica, it))
+            && lossless.as_ref().is_none_or(|status| report.deployment.is_in_sync(replica, status))
             && (replica.is_rejecting || replica.reading().is_some_and(is_linked))
     };
     let usable: Vec<usize> = shard.replicas.iter().copied().filter(is_usable).collect();
     let local: Vec<usize> =
         usable.iter().copied().filter(|index| nodes[*index].host == primary.host).collect();
-    let is_syncing = shard.replicas.iter().any(|it| report.deployment.is_syncing(&nodes[*it]));
-    let is_empty = primary.reading().is_some_and(|it| it.info.databases().all(|db| db.keys == 0));
-    let is_barred = |it: &usize| nodes[*it].reading().is_some_and(|it| it.is_barred(kind));
+    let is_syncing =
+        shard.replicas.iter().any(|replica| report.deployment.is_syncing(&nodes[*replica]));
+    let is_empty =
+        primary.reading().is_some_and(|reading| reading.info.databases().all(|db| db.keys == 0));
+    let is_barred =
+        |replica: &usize| nodes[*replica].reading().is_some_and(|reading| reading.is_barred(kind));
     if usable.is_empty() && is_syncing && is_empty {
         // A new shard has nothing to lose, and the resync is reported by itself.
     } else if usable.is_empty() {
@@ -123,7 +127,7 @@ impl Electorate<'_> {
     fn check(&self, report: &mut Report<'_>, ignores_hosts: bool) {
         let (nodes, total) = (&report.deployment.nodes, self.voters.len());
         let Electorate { needed, noun, remedy, .. } = self;
-        let reachable = self.voters.iter().filter(|it| !nodes[**it].is_down()).count();
+        let reachable = self.voters.iter().filter(|voter| !nodes[**voter].is_down()).count();
         if total > 0 && reachable < *needed {
             let message = format!(
                 "A failover needs {needed} of the {total} {noun}, and {reachable} can be reached."
@@ -132,7 +136,7 @@ impl Electorate<'_> {
             return report.add("quorum", Severity::Critical, message, remedy);
         }
         let mut by_host: BTreeMap<&str, usize> = BTreeMap::new();
-        for voter in self.voters.iter().map(|it| &nodes[*it]).filter(|it| !it.is_down()) {
+        for voter in self.voters.iter().map(|voter| &nodes[*voter]).filter(|node| !node.is_down()) {
             *by_host.entry(&voter.host).or_default() += 1;
         }
         let worst = by_host.into_iter().max_by_key(|(_, count)| *count).filter(|_| !ignores_hosts);

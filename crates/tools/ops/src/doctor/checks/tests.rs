@@ -18,14 +18,17 @@ fn good_cluster() -> Fixture {
 
 fn group(sentinels: &[&str], quorum: usize) -> Fixture {
     let servers = Fixture::default().server("a:1", None).server("b:1", Some("a:1"));
-    sentinels.iter().fold(servers, |it, own| it.sentinel(own, "a:1", &["b:1"], sentinels, quorum))
+    sentinels
+        .iter()
+        .fold(servers, |fixture, own| fixture.sentinel(own, "a:1", &["b:1"], sentinels, quorum))
 }
 
 #[track_caller]
 fn expect(fixture: &Fixture, seed: &str, expected: &[&str]) {
     let found = risks(&fixture.assemble(seed));
-    let found =
-        found.iter().map(|it| format!("{} {}: {}", it.severity.name(), it.check, it.message));
+    let found = found
+        .iter()
+        .map(|risk| format!("{} {}: {}", risk.severity.name(), risk.check, risk.message));
     let found: Vec<String> = found.collect();
     let matches = found.iter().zip(expected).all(|(line, start)| line.starts_with(start));
     assert!(matches && found.len() == expected.len(), "{found:#?}");
@@ -87,7 +90,9 @@ fn a_quorum_must_survive_the_loss_of_any_host() {
 fn the_backlog_must_hold_ten_seconds_of_writes() {
     let writing = |rate| {
         let load = Some(Load { written: Some(rate), ..Load::default() });
-        good_cluster().info("a:1", "repl_backlog_size:1048576").change("a:1", |it| it.load = load)
+        good_cluster()
+            .info("a:1", "repl_backlog_size:1048576")
+            .change("a:1", |reading| reading.load = load)
     };
     expect(&writing(100_000.0), "a:1", &[]);
     expect(
@@ -337,7 +342,7 @@ fn an_outage_has_a_command_that_ends_it() {
         (group(&["a:9", "b:9", "c:9"], 2).down("a:1"), "a:9", "SENTINEL FAILOVER db"),
         (group(&[], 0).down("a:1"), "b:1", "REPLICAOF NO ONE to b:1"),
         (
-            group(&[], 0).down("a:1").change("b:1", |it| it.has_sentinels = true),
+            group(&[], 0).down("a:1").change("b:1", |reading| reading.has_sentinels = true),
             "b:1",
             "run doctor",
         ),

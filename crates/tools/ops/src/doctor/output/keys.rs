@@ -22,9 +22,9 @@ pub(crate) fn keys_json(rankings: &Rankings) -> Value {
         ranking.iter().map(one).collect()
     };
     let slots = |ranking: &[Ranked], unit: &str| -> Value {
-        let one = |it: &Ranked| {
-            let slot = it.name.parse::<u16>().ok();
-            json!({"slot": slot, "node": it.node, unit: it.weight})
+        let one = |ranked: &Ranked| {
+            let slot = ranked.name.parse::<u16>().ok();
+            json!({"slot": slot, "node": ranked.node, unit: ranked.weight})
         };
         ranking.iter().map(one).collect()
     };
@@ -50,13 +50,14 @@ pub(super) fn key_sections(rankings: &Rankings) -> [(&'static str, Vec<String>);
 }
 
 fn table(ranking: &[Ranked], [unit, kind]: [&str; 2], weight: fn(u64) -> String) -> Vec<String> {
-    let row = |it: &Ranked| {
-        let name = match it.name.split_at_checked(NAME_WIDTH) {
+    let row = |ranked: &Ranked| {
+        let name = match ranked.name.split_at_checked(NAME_WIDTH) {
             Some((start, rest)) if !rest.is_empty() => format!("{start}..."),
-            _ => it.name.clone(),
+            _ => ranked.name.clone(),
         };
-        let database = it.database.filter(|it| *it > 0).map(|it| format!(" (database {it})"));
-        [weight(it.weight), it.node.clone(), name + &database.unwrap_or_default()]
+        let database =
+            ranked.database.filter(|index| *index > 0).map(|index| format!(" (database {index})"));
+        [weight(ranked.weight), ranked.node.clone(), name + &database.unwrap_or_default()]
     };
     let header = ranking.first().map(|_| [unit, "node", kind].map(String::from));
     align(&header.into_iter().chain(ranking.iter().map(row)).collect::<Vec<_>>())

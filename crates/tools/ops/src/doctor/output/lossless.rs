@@ -9,7 +9,8 @@ use survey::{Deployment, Shard};
 /// The lossless mode of a shard; `null` if it is off.
 pub fn lossless_json(deployment: &Deployment, shard: &Shard) -> Value {
     let Some(status) = deployment.lossless(shard) else { return Value::Null };
-    let witness = |it: &Witness| json!({"address": name(&it.address), "state": it.state});
+    let witness =
+        |witness: &Witness| json!({"address": name(&witness.address), "state": witness.state});
     json!({
         "state": status.state.name(),
         "reason": status.reason,
@@ -38,7 +39,7 @@ pub fn lossless_table(deployment: &Deployment) -> Vec<String> {
     let mut witnesses: Vec<(&str, String)> = Vec::new();
     for shard in deployment.serving() {
         let Some(status) = deployment.lossless(shard) else {
-            let is_known = shard.servers().any(|it| deployment.nodes[it].reading().is_some());
+            let is_known = shard.servers().any(|node| deployment.nodes[node].reading().is_some());
             let state = if is_known { "off" } else { "unknown" };
             rows.push([&shard.name, state, "-", "-"].map(String::from));
             continue;
@@ -56,15 +57,17 @@ pub fn lossless_table(deployment: &Deployment) -> Vec<String> {
         Some((_, first)) if witnesses.iter().all(|(_, other)| other == first) => {
             lines.push(format!("Witnesses: {first}"));
         }
-        _ => lines.extend(witnesses.iter().map(|(it, all)| format!("Witnesses of {it}: {all}"))),
+        _ => lines
+            .extend(witnesses.iter().map(|(owner, all)| format!("Witnesses of {owner}: {all}"))),
     }
     lines
 }
 
 fn witness_text(witness: &Witness) -> String {
-    match witness.is_ok() {
-        true => name(&witness.address),
-        false => format!("{} ({})", name(&witness.address), witness.state),
+    if witness.is_ok() {
+        name(&witness.address)
+    } else {
+        format!("{} ({})", name(&witness.address), witness.state)
     }
 }
 
@@ -72,7 +75,8 @@ fn witness_text(witness: &Witness) -> String {
 /// lost their copies.
 fn in_sync(deployment: &Deployment, status: &Status) -> Vec<String> {
     let known = |copy| deployment.find(copy).map(|index| deployment.nodes[index].name());
-    let has_lost = |node: usize| deployment.nodes[node].lossless().is_some_and(|it| !it.is_in_sync);
+    let has_lost =
+        |node: usize| deployment.nodes[node].lossless().is_some_and(|status| !status.is_in_sync);
     let copies = status.copies.iter().filter(|copy| !deployment.find(copy).is_some_and(has_lost));
     copies.map(|copy| known(copy).unwrap_or_else(|| name(copy))).collect()
 }

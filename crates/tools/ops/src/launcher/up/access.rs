@@ -112,9 +112,10 @@ fn write_private(path: &Path, text: &str) -> io::Result<()> {
 
 /// Quotes a word for the shell, if it needs that.
 fn quote(word: &str) -> String {
-    match word.chars().all(|c| c.is_alphanumeric() || "/._-:".contains(c)) {
-        true => word.into(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
+    if word.chars().all(|c| c.is_alphanumeric() || "/._-:".contains(c)) {
+        word.into()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
     }
 }
 

@@ -115,7 +115,7 @@ pub(super) fn check_group(dir: &Path, port: u16, count: u16) -> Result<(), Strin
 /// Fails if the directory holds another topology, or a replica set on other ports.
 pub(super) fn check_replica_set(dir: &Path, port: u16) -> Result<(), String> {
     let (all, shown) = (node_dirs(dir), dir.display());
-    let is_other = |it: &Path| [SERVER, "nodes.conf"].iter().any(|name| it.join(name).exists());
+    let is_other = |dir: &Path| [SERVER, "nodes.conf"].iter().any(|name| dir.join(name).exists());
     if all.iter().any(|(_, directory)| is_other(directory)) {
         return Err(format!("{shown} holds another kind of deployment; choose another --dir"));
     }

@@ -27,7 +27,8 @@ pub(super) fn enable(options: &Options, port: u16, access: &Access) -> Result<()
 /// Prints the witnesses, if the server on `port` is in lossless mode.
 pub(super) fn show(port: u16, access: &Access) {
     let info = access.connector.query_text((HOST, port), &["INFO", "replication"]);
-    if let Some(status) = info.ok().and_then(|it| Status::read(&Info(it))).filter(Status::is_on) {
+    if let Some(status) = info.ok().and_then(|text| Status::read(&Info(text))).filter(Status::is_on)
+    {
         let witnesses = witnesses::text(&status.witness_addresses());
         println!("Lossless mode is on, with the witnesses {witnesses}.");
     }

@@ -114,7 +114,7 @@ impl ReplicaSet {
         self.roles.update(&self.servers, &self.access.connector);
         self.roles.print(&self.servers, &[]);
         let addresses = |offset: u16| {
-            let all = self.servers.iter().map(|it| format!("{HOST}:{}", it.port + offset));
+            let all = self.servers.iter().map(|server| format!("{HOST}:{}", server.port + offset));
             all.collect::<Vec<_>>().join(",")
         };
         if !self.access.tls.tls {

@@ -65,7 +65,9 @@ impl Roles {
                 None => line(node, "-", "-"),
             }
         }
-        sentinels.iter().for_each(|node| line(node, "Sentinel", "-"));
+        for node in sentinels {
+            line(node, "Sentinel", "-");
+        }
         println!();
     }
 }

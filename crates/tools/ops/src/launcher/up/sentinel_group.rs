@@ -150,9 +150,10 @@ impl Group {
     /// Sets each server's role for its next start.
     fn assign(&mut self, primary: u16) {
         for node in &mut self.servers {
-            let words = match node.port == primary {
-                true => ["--replicaof", "no", "one"].map(String::from),
-                false => ["--replicaof".into(), HOST.into(), primary.to_string()],
+            let words = if node.port == primary {
+                ["--replicaof", "no", "one"].map(String::from)
+            } else {
+                ["--replicaof".into(), HOST.into(), primary.to_string()]
             };
             node.extra_args = words.into();
         }

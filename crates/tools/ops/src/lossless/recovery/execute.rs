@@ -1,13 +1,13 @@
 //! Sends the commands of a recovery plan, and waits for their effect.
 
 use super::{Recovery, Situation};
-use crate::discard::Proof;
-use crate::doctor::{Kind, Node};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::server;
 use client::{Code, retry};
 use recovery::{Action, ShardPlan};
 use std::time::Instant;
+use survey::{Kind, Node};
+use transfer::discard::Proof;
 
 impl Recovery<'_> {
     /// Refuses a plan that a server would reject, because of its version or of the user's

@@ -1,11 +1,11 @@
 //! Shows a recovery plan as text or JSON.
 
 use super::Situation;
-use crate::doctor::{Deployment, Kind, Shard};
 use client::table::align;
 use recovery::{Action, Server, ShardPlan};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use survey::{Deployment, Kind, Shard};
 
 const NO_TERM: &str = "It has the highest offset. No file records a term, so a replaced primary \
                        may look better than its successor.";
@@ -80,7 +80,7 @@ pub(super) fn unreachable(situation: &Situation, plan: &ShardPlan) -> BTreeMap<S
     let running = plan.copies.iter().chain(&plan.outsiders).map(|index| &nodes[*index]);
     let running: Vec<_> = running.collect();
     let absent = listed.iter().filter(|copy| !running.iter().any(|node| node.is_at(copy)));
-    let absent = absent.map(|copy| (crate::doctor::name(copy), true));
+    let absent = absent.map(|copy| (survey::name(copy), true));
     unlisted.map(|node| (node.name(), false)).chain(absent).collect()
 }
 
