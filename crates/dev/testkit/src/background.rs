@@ -1,4 +1,4 @@
-//! A load that runs for as long as a measurement or a fault takes.
+//! Work on other threads, such as a load that runs for as long as a measurement or a fault takes.
 
 use anyhow::{Result, anyhow};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -16,5 +16,17 @@ pub fn with_load<L: Send, W>(
         let worked = work();
         stop.store(true, Relaxed);
         Ok((load.join().map_err(|_| anyhow!("the load generator panicked"))??, worked?))
+    })
+}
+
+/// Runs `work` for each item on a thread of its own, and returns the results in the same order.
+pub fn in_parallel<I: Send, T: Send>(
+    items: impl IntoIterator<Item = I>,
+    work: impl Fn(I) -> Result<T> + Sync,
+) -> Result<Vec<T>> {
+    thread::scope(|scope| {
+        let threads: Vec<_> = items.into_iter().map(|item| scope.spawn(|| work(item))).collect();
+        let results = threads.into_iter().map(|thread| thread.join());
+        results.map(|result| result.map_err(|_| anyhow!("a thread panicked"))?).collect()
     })
 }

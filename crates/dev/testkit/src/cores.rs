@@ -30,7 +30,9 @@ pub fn on_server_core<T>(start: impl FnOnce() -> Result<T>) -> Result<T> {
 /// Like [`on_server_core`], for servers that may use every core.
 pub fn on_all_cores<T>(start: impl FnOnce() -> Result<T>) -> Result<T> {
     let mut all = CpuSet::new();
-    (0..CpuSet::MAX_CPU).for_each(|core| all.set(core));
+    for core in 0..CpuSet::MAX_CPU {
+        all.set(core);
+    }
     sched_setaffinity(None, &all).context("allowing all cores")?;
     let result = start();
     move_to(GENERATOR)?;

@@ -32,7 +32,7 @@ pub mod tree;
 mod wait;
 mod writers;
 
-pub use background::with_load;
+pub use background::{in_parallel, with_load};
 pub use certificates::Certificates;
 pub use consistency_check::{CheckReport, ConsistencyCheck};
 pub use dir::TestDir;

@@ -1,4 +1,4 @@
-//! Command lines of the servers that benchmarks and latency tests measure.
+//! The servers that benchmarks and latency tests measure, and the median of their results.
 
 use crate::{Program, Server, TestDir, cores, ports};
 use anyhow::Result;
@@ -47,4 +47,11 @@ impl CommandLine {
 /// Starts all of them on the server's core, and moves this thread to the load generator's.
 pub fn start_all(commands: &[CommandLine]) -> Result<Vec<Server>> {
     cores::on_server_core(|| commands.iter().map(CommandLine::start).collect())
+}
+
+/// The median of at least one value.
+pub fn median(values: impl IntoIterator<Item = f64>) -> f64 {
+    let mut values = Vec::from_iter(values);
+    values.sort_by(f64::total_cmp);
+    (values[(values.len() - 1) / 2] + values[values.len() / 2]) / 2.0
 }
