@@ -9,30 +9,26 @@ mod cluster;
 mod collections;
 mod cpu;
 mod deployed;
-mod latency;
 mod load;
 mod lossless;
 mod measure;
-mod memory;
 mod messages;
 mod migration;
 mod options;
 mod peers;
 mod proxies;
-mod redirected_writer;
-mod replicas;
 mod report;
+mod scheduled_writer;
 mod sweep;
 mod tail_latency;
 mod threads;
-mod transport;
 mod workloads;
 
 pub(crate) use options::Options;
 
 use std::fs::File;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use testkit::{Certificates, cores, measured};
 
 /// Warns if the machine is busy: other processes use both cores and evict the CPU caches.
@@ -66,20 +62,20 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         instead if instead.deployed => deployed::run(options),
         instead if instead.migration => migration::run(options),
         instead if instead.backup => backup::run(options),
+        instead if instead.messages => messages::run(options),
+        instead if instead.memory => collections::memory(options),
+        instead if instead.collections => collections::run(options),
         _ => run_cases(options),
     }
 }
 
 /// Runs a variant that sends requests in the shape of the options.
 fn run_cases(options: &Options) -> Result<()> {
-    let cases = options.cases();
-    if cases.is_empty() && !options.collections {
-        bail!("--only matches no case; the cases are: {}", options.case_names());
-    }
+    let cases = options.cases()?;
     if let Some(threads) = options.instead.threads {
         return threads::run(options, &cases, threads);
     }
-    if options.cluster {
+    if options.instead.cluster {
         return cluster::run(options, &cases);
     }
     if options.instead.proxies {
@@ -89,30 +85,14 @@ fn run_cases(options: &Options) -> Result<()> {
         return lossless::run(options, &cases);
     }
     let mut programs = peers::programs(options)?;
-    if options.collections {
-        return match options.memory {
-            true => collections::memory(options, &programs),
-            false => collections::run(options, &programs),
-        };
-    }
-    if options.instead.messages {
-        return messages::run(options, &programs);
-    }
-    if options.memory {
-        return memory::run(options, &programs);
-    }
-    if options.instead.latency {
-        return latency::run(options, &programs);
-    }
     let certificates = options.shape.tls.then(Certificates::shared);
     if let Some(certificates) = &certificates {
-        programs.iter_mut().for_each(|program| peers::require_tls(program, certificates));
+        for program in &mut programs {
+            peers::require_tls(program, certificates);
+        }
     }
     let mut servers = measured::start_all(&programs)?;
     let metrics = measure::rounds(&options.shape, &cases, &mut servers)?;
-    report::print(&cases, &metrics);
-    if let Some(path) = &options.json {
-        std::fs::write(path, report::json(options, &cases, &metrics))?;
-    }
+    report::print(options, &cases, &metrics)?;
     if options.gate { report::gate(options, &cases, &metrics) } else { Ok(()) }
 }

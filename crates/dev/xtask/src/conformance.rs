@@ -255,7 +255,9 @@ impl Tally {
         }
         let (count, took) = (report.tests.len(), report.took);
         println!("{file}: {count} tests in {took:.0?}, {} unexpected", unexpected.len());
-        unexpected.iter().for_each(|line| println!("  {line}"));
+        for line in &unexpected {
+            println!("  {line}");
+        }
         self.unexpected.extend(unexpected.iter().map(|line| format!("{file}: {line}")));
     }
 }

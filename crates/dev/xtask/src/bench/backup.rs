@@ -55,7 +55,7 @@ fn fill(
     let (mut connection, began) = (connect(server)?, Instant::now());
     for first in (0..count).step_by(PIPELINE) {
         sleep(Duration::from_secs_f64(first as f64 / rate).saturating_sub(began.elapsed()));
-        let numbers = (first..first + PIPELINE).map(|it| command(it.to_string().as_bytes()));
+        let numbers = (first..first + PIPELINE).map(|n| command(n.to_string().as_bytes()));
         connection.write_bytes(&numbers.collect::<Vec<_>>().concat())?;
         (0..PIPELINE).try_for_each(|_| connection.raw_reply().map(drop))?;
     }
@@ -63,7 +63,7 @@ fn fill(
 }
 
 fn set_large_string(server: &Server, megabytes: usize) -> Result<()> {
-    let noise = |it: usize| (it.wrapping_mul(it).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8;
+    let noise = |n: usize| (n.wrapping_mul(n).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8;
     let (value, mut connection) =
         ((0..megabytes * 1_000_000).map(noise).collect::<Vec<_>>(), connect(server)?);
     connection.write_bytes(&request(&[&b"SET"[..], b"string", &value]))?;
@@ -89,7 +89,7 @@ impl Bench {
             ensure!(began.elapsed() < TIME_LIMIT, "{step}: timeout\n{}", self.dir.log());
             let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
             let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
-            let size = line.and_then(|it| it.split_whitespace().next()?.parse::<u64>().ok());
+            let size = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
             peak = peak.max(size.unwrap_or(0));
             sleep(Duration::from_millis(5));
         }

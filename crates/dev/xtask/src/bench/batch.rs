@@ -31,7 +31,7 @@ impl Batch {
             );
             digits_at.push(bytes.len());
             bytes.extend_from_slice(b"000000000000\r\n");
-            rest.iter().for_each(|argument| bytes.extend(bulk(argument)));
+            bytes.extend(rest.iter().flat_map(|argument| bulk(argument)));
         }
         Self { bytes, digits_at }
     }

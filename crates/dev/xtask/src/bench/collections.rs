@@ -1,23 +1,23 @@
-//! `--collections`: CPU time per command on collections, bitmaps, HyperLogLogs and a script;
-//! with `--memory`, the memory usage of collections.
+//! `--collections`: CPU time per command on collections, bitmaps, HyperLogLogs and a script.
+//! `--memory`: the memory usage of strings and collections.
 //!
 //! Replies vary in length, so the generator counts complete replies. Requests are encoded in
 //! advance, so that the server waits as little as possible.
 
-use std::io::{ErrorKind, Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
+use super::load::{REPLY_TIMEOUT, connect, transferred};
 use super::options::Options;
-use super::{batch, cpu, measure, report};
+use super::{batch, cpu, measure, peers, report};
 use testkit::connection::Connection;
-use testkit::measured::CommandLine;
+use testkit::measured::median;
 use testkit::{Server, measured};
+use wire::reply_scanner::ReplyScanner;
 
-/// The reply timeout.
-const PATIENCE: Duration = Duration::from_secs(20);
 /// Commands in a pipeline.
 const DEPTH: usize = 16;
 /// The maximum CPU time, as a fraction of Valkey's.
@@ -240,8 +240,8 @@ impl Links {
             } else if word.contains('@') {
                 self.count += 1;
                 word.replace('@', &format!("{:012}", self.count - 1))
-            } else if let Some((prefix, Ok(len))) =
-                word.split_once('_').map(|it| (it.0, it.1.parse()))
+            } else if let Some((prefix, len)) = word.split_once('_')
+                && let Ok(len) = len.parse()
             {
                 format!("{prefix:x<len$}")
             } else {
@@ -257,9 +257,10 @@ impl Links {
         let mut left = requests as usize;
         while left > 0 {
             let depth = DEPTH.min(left);
-            self.bytes.clear();
-            words.split(';').cycle().take(depth).for_each(|words| self.put(words, draw));
-            pipelines.push(Pipeline { bytes: self.bytes.clone(), depth });
+            for command in words.split(';').cycle().take(depth) {
+                self.put(command, draw);
+            }
+            pipelines.push(Pipeline { bytes: std::mem::take(&mut self.bytes), depth });
             left -= depth;
         }
         pipelines
@@ -302,8 +303,8 @@ impl Links {
             }
             if left < before {
                 since = Instant::now();
-            } else if since.elapsed() > PATIENCE {
-                bail!("no reply in {PATIENCE:?}");
+            } else if since.elapsed() > REPLY_TIMEOUT {
+                bail!("no reply in {REPLY_TIMEOUT:?}");
             }
         }
         Ok(())
@@ -322,8 +323,7 @@ struct Link {
 
 impl Link {
     fn connect(port: u16) -> Result<Self> {
-        let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-        stream.set_nodelay(true)?;
+        let stream = connect(port)?;
         stream.set_nonblocking(true)?;
         Ok(Link { stream, wanted: 0, buffer: vec![0; 256 << 10], have: 0, at: 0 })
     }
@@ -332,11 +332,7 @@ impl Link {
         (self.wanted, self.have, self.at) = (pipeline.depth, 0, 0);
         let mut bytes = pipeline.bytes.as_slice();
         while !bytes.is_empty() {
-            match self.stream.write(bytes) {
-                Ok(n) => bytes = &bytes[n..],
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                Err(error) => return Err(error).context("sending"),
-            }
+            bytes = &bytes[transferred(self.stream.write(bytes))?.unwrap_or(0)..];
         }
         Ok(())
     }
@@ -347,16 +343,16 @@ impl Link {
             self.buffer.copy_within(self.at..self.have, 0);
             (self.have, self.at) = (self.have - self.at, 0);
         }
-        match self.stream.read(&mut self.buffer[self.have..]) {
-            Ok(0) => bail!("the server closed a connection"),
-            Ok(n) => self.have += n,
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
-            Err(error) => return Err(error).context("receiving"),
-        }
-        while self.wanted > 0
-            && let Some(end) = whole(&self.buffer[..self.have], self.at)?
-        {
-            self.at = end;
+        let Some(count) = transferred(self.stream.read(&mut self.buffer[self.have..]))? else {
+            return Ok(false);
+        };
+        self.have += count;
+        while self.wanted > 0 {
+            let unread = &self.buffer[self.at..self.have];
+            let found = ReplyScanner::default().find(unread).ok().context("a reply is not RESP")?;
+            let Some(len) = found else { break };
+            ensure!(unread[0] != b'-', "{}", unread[..len].escape_ascii());
+            self.at += len;
             self.wanted -= 1;
         }
         Ok(self.wanted == 0)
@@ -369,36 +365,11 @@ struct Pipeline {
     depth: usize,
 }
 
-/// Returns the end of the reply at `at`, if it is complete.
-fn whole(bytes: &[u8], at: usize) -> Result<Option<usize>> {
-    let mut left = 1usize;
-    let mut at = at;
-    while left > 0 {
-        let Some(line) = bytes[at..].iter().position(|&byte| byte == b'\n') else {
-            return Ok(None);
-        };
-        let text = &bytes[at..(at + line).saturating_sub(1)];
-        let number = || std::str::from_utf8(&text[1..]).ok()?.parse::<i64>().ok();
-        at += line + 1;
-        left -= 1;
-        match text.first() {
-            Some(b'-') => bail!("{}", text.escape_ascii()),
-            Some(b'$') => at += number().filter(|n| *n >= 0).map_or(0, |n| n as usize + 2),
-            Some(b'*') => left += number().map_or(0, |n| n.max(0) as usize),
-            _ => {}
-        }
-        if at > bytes.len() {
-            return Ok(None);
-        }
-    }
-    Ok(Some(at))
-}
-
 /// Rounds of all cases on all servers.
-pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
-    let only = options.only.as_deref().unwrap_or_default();
-    let cases: Vec<&Case> = CASES.iter().filter(|case| case.name.contains(only)).collect();
-    let servers = measured::start_all(programs)?;
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let programs = peers::programs(options)?;
+    let cases: Vec<&Case> = CASES.iter().filter(|case| case.name.contains(&options.only)).collect();
+    let servers = measured::start_all(&programs)?;
     let mut links = Vec::new();
     for server in &servers {
         let mut one = Links::connect(server.port, options.shape.connections)?;
@@ -421,39 +392,38 @@ pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
     }
     let mut rows = vec![["case", "server", "CPU µs", "to valkey"].map(str::to_string).to_vec()];
     let mut missed = Vec::new();
-    let peer = servers.iter().position(|server| server.name == "valkey");
     for (index, case) in cases.iter().enumerate() {
-        for (at, server) in servers.iter().enumerate() {
-            if samples[at][index].is_empty() {
-                continue;
+        let mut times = Vec::new();
+        for (server, samples) in servers.iter().zip(&samples) {
+            if !samples[index].is_empty() {
+                times.push((server, vec![median(samples[index].clone())]));
             }
-            let median = measure::median(samples[at][index].clone());
-            let ratio = peer.map(|peer| median / measure::median(samples[peer][index].clone()));
-            if server.name == "holdfast" && ratio.is_some_and(|ratio| ratio > case.target) {
-                missed.push(case.name);
-            }
-            let ratio = ratio.map_or("-".to_string(), |ratio| format!("{ratio:.2}"));
-            rows.push(vec![
-                case.name.to_string(),
-                server.name.clone(),
-                format!("{median:.3}"),
-                ratio,
-            ]);
+        }
+        if add_rows(&mut rows, case.name, &times, 3) > Some(case.target) {
+            missed.push(case.name.to_string());
         }
     }
     report::table(&rows);
-    verdict(options, &missed)
+    report::check_targets(options, &missed)
 }
 
-fn verdict(options: &Options, missed: &[&str]) -> Result<()> {
-    match missed {
-        [] => Ok(()),
-        missed if options.gate => bail!("missed: {}", missed.join(", ")),
-        missed => {
-            println!("missed: {}", missed.join(", "));
-            Ok(())
-        }
+/// Adds a row with each server's results, of which the last is compared with Valkey's. Returns the
+/// ratio of Holdfast, the first server.
+fn add_rows(
+    rows: &mut Vec<Vec<String>>,
+    name: &str,
+    results: &[(&Server, Vec<f64>)],
+    decimals: usize,
+) -> Option<f64> {
+    let valkey = results.iter().find(|(server, _)| server.name == "valkey");
+    let ratio = |values: &[f64]| Some(values.last()? / valkey?.1.last()?);
+    for (server, values) in results {
+        let mut row = vec![name.to_string(), server.name.clone()];
+        row.extend(values.iter().map(|value| format!("{value:.decimals$}")));
+        row.push(ratio(values).map_or("-".into(), |ratio| format!("{ratio:.2}")));
+        rows.push(row);
     }
+    ratio(&results[0].1)
 }
 
 fn sample(case: &Case, server: &Server, links: &mut Links) -> Result<f64> {
@@ -473,7 +443,8 @@ fn sample(case: &Case, server: &Server, links: &mut Links) -> Result<f64> {
 const TTLS: &str = "hashes of 5 with TTLs";
 
 /// The datasets of `--memory`: name, command and repeat count.
-const FILLS: [(&str, &str, u64); 14] = [
+const FILLS: [(&str, &str, u64); 15] = [
+    ("strings of 32 bytes", "SET key:@ _32", MILLION),
     ("hashes of 5", "HSET hash:@ name alice age 30 city paris role admin score 17", MILLION),
     ("lists of 10", "RPUSH list:@ a1 b2 c3 d4 e5 f6 g7 h8 i9 j10", MILLION),
     ("zsets of 5", "ZADD zset:@ 1 one 2 two 3 three 4 four 5 five", MILLION),
@@ -491,36 +462,29 @@ const FILLS: [(&str, &str, u64); 14] = [
 ];
 
 /// Prints the bytes per key or element, as RSS and as `used_memory`.
-pub(crate) fn memory(options: &Options, programs: &[CommandLine]) -> Result<()> {
+pub(crate) fn memory(options: &Options) -> Result<()> {
+    let programs = peers::programs(options)?;
     let head = ["filled with", "server", "RSS B", "used B", "to valkey"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
     let mut missed = Vec::new();
-    let only = options.only.as_deref().unwrap_or_default();
-    for (name, words, count) in FILLS.into_iter().filter(|fill| fill.0.contains(only)) {
-        let servers = measured::start_all(programs)?;
+    for (name, words, count) in FILLS.into_iter().filter(|fill| fill.0.contains(&options.only)) {
+        let servers = measured::start_all(&programs)?;
         let mut metrics = Vec::new();
-        for server in servers.iter().filter(|it| name != TTLS || it.name != "redis") {
+        for server in servers.iter().filter(|server| name != TTLS || server.name != "redis") {
             let mut links = Links::connect(server.port, options.shape.connections)?;
             links.run("SET warm up", 1, 1)?;
             let before = used(server)?;
             links.run(words, MILLION, count)?;
             let after = used(server)?;
             let each = |at: usize| (after[at] - before[at]) as f64 / count as f64;
-            metrics.push((server.name.clone(), each(0), each(1)));
+            metrics.push((server, vec![each(0), each(1)]));
         }
-        let peer = metrics.iter().find(|(server, ..)| server == "valkey").map(|peer| peer.2);
-        for (server, resident, used) in metrics {
-            let ratio = peer.map(|peer| used / peer);
-            if server == "holdfast" && ratio.is_some_and(|ratio| ratio > MEMORY_TARGET) {
-                missed.push(name);
-            }
-            let ratio = ratio.map_or("-".to_string(), |ratio| format!("{ratio:.2}"));
-            let cells = [format!("{resident:.1}"), format!("{used:.1}"), ratio];
-            rows.push([name.to_string(), server].into_iter().chain(cells).collect());
+        if add_rows(&mut rows, name, &metrics, 1) > Some(MEMORY_TARGET) {
+            missed.push(name.to_string());
         }
     }
     report::table(&rows);
-    verdict(options, &missed)
+    report::check_targets(options, &missed)
 }
 
 /// Resident bytes, and `used_memory`.

@@ -2,11 +2,11 @@
 
 use super::measure::{self, Metrics};
 use super::options::{Case, Operation, Options, Shape};
-use super::{peers, replicas, report, tail_latency};
+use super::{peers, report, tail_latency};
 use anyhow::{Result, ensure};
+use testkit::cluster;
 use testkit::measured::{self, CommandLine};
 use testkit::replication::wait_for_replica;
-use testkit::{Program, cluster};
 
 /// One result for Holdfast, Valkey and Redis. Lower is better.
 pub(crate) struct Row {
@@ -30,10 +30,8 @@ const WORKLOADS: [Workload; 4] =
 
 /// Prints the rows of each workload that `--only` selects.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let redis = CommandLine::server(Program::Redis88, Program::Redis88.locate()?);
-    let programs = [peers::ours(options)?, peers::any_valkey(options)?, redis];
-    let (only, mut rows) = (options.only.as_deref().unwrap_or_default(), Vec::new());
-    for (name, measure) in WORKLOADS.iter().filter(|(name, _)| name.contains(only)) {
+    let (programs, mut rows) = (peers::with_redis_8(options)?, Vec::new());
+    for (name, measure) in WORKLOADS.iter().filter(|(name, _)| name.contains(&options.only)) {
         eprintln!("measuring {name}");
         rows.extend(measure(&options.shape, &programs)?);
     }
@@ -41,7 +39,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let head = ["workload", "unit", "Holdfast", "Valkey", "Redis", "to the better"];
     let mut table = vec![head.map(String::from).to_vec()];
     for row in &rows {
-        let numbers = row.metrics.into_iter().chain([row.ratio()]).map(|it| format!("{it:.2}"));
+        let numbers = row.metrics.into_iter().chain([row.ratio()]).map(|n| format!("{n:.2}"));
         table.push([row.name.clone(), row.unit.into()].into_iter().chain(numbers).collect());
     }
     report::table(&table);
@@ -58,17 +56,12 @@ fn cpu_rows(workload: &str, cases: &[Case], metrics: &[Metrics]) -> Vec<Row> {
     cases.iter().enumerate().map(row).collect()
 }
 
-fn cases(operations: &[Operation], depths: &[usize]) -> Vec<Case> {
-    let at = |&depth| operations.iter().map(move |&operation| Case { operation, depth });
-    depths.iter().flat_map(at).collect()
-}
-
 /// A cluster primary with an AOF and a replica. The CPU time is the primary's, without rewrites:
 /// those of the peers would run in a child process, which is not measured.
 fn cluster(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
     let directives = "--cluster-enabled yes --cluster-port {bus} --appendonly yes \
                       --auto-aof-rewrite-percentage 0";
-    let programs = programs.each_ref().map(|it| replicas::configured(it).with(directives));
+    let programs = programs.each_ref().map(|line| peers::for_replication(line).with(directives));
     let mut primaries = measured::start_all(&programs)?;
     let replicas = measured::start_all(&programs)?;
     for (primary, replica) in primaries.iter().zip(&replicas) {
@@ -76,7 +69,7 @@ fn cluster(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
         cluster::replicate(replica, primary)?;
         wait_for_replica(primary, replica)?;
     }
-    let cases = cases(&[Operation::Set, Operation::Get], &[1, 16]);
+    let cases = Case::all(&[Operation::Set, Operation::Get], &[1, 16]);
     let shape = Shape { seconds: shape.seconds / 2.0, ..shape.clone() };
     let settle = |index: usize, primary: &_| wait_for_replica(primary, &replicas[index]);
     let metrics = measure::rounds_with(&shape, &cases, &mut primaries, |_, _| {}, settle)?;
@@ -86,9 +79,9 @@ fn cluster(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
 /// A cache at `maxmemory` that holds less than half of the keys.
 fn cache(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
     let directives = "--maxmemory 64mb --maxmemory-policy allkeys-lru";
-    let mut servers = measured::start_all(&programs.each_ref().map(|it| it.with(directives)))?;
+    let mut servers = measured::start_all(&programs.each_ref().map(|line| line.with(directives)))?;
     let (shape, cases) =
-        (Shape { keys: 500_000, ..shape.clone() }, cases(&[Operation::Mixed], &[1, 16]));
+        (Shape { keys: 500_000, ..shape.clone() }, Case::all(&[Operation::Mixed], &[1, 16]));
     let metrics = measure::rounds(&shape, &cases, &mut servers)?;
     for server in &servers {
         ensure!(server.connect()?.info("evicted_keys")? != "0", "{} did not evict", server.name);
@@ -110,7 +103,7 @@ fn sizes(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
     for (name, size, depth, share) in SIZES {
         let (keys, seconds) = (shape.keys.min((256 << 20) / size as u64), shape.seconds * share);
         let shape = Shape { size, keys, seconds, ..shape.clone() };
-        let cases = cases(&[Operation::Set, Operation::Get], &[depth]);
+        let cases = Case::all(&[Operation::Set, Operation::Get], &[depth]);
         let metrics = measure::rounds(&shape, &cases, &mut measured::start_all(programs)?)?;
         rows.extend(cpu_rows(&format!("Values of {name}"), &cases, &metrics));
     }

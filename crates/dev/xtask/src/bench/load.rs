@@ -9,7 +9,6 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use hdrhistogram::Histogram;
 use rustix::buffer::spare_capacity;
 use rustix::event::{Timespec, epoll};
 use rustix::fd::OwnedFd;
@@ -17,10 +16,9 @@ use testkit::client::requests;
 
 use super::batch::{Batch, Keys, expected_reply};
 use super::options::{Case, Operation};
-use super::transport::Transport;
 
 /// The reply timeout.
-const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Connections to one server, each with the pipeline of the case at hand.
 pub(crate) struct Load {
@@ -31,8 +29,15 @@ pub(crate) struct Load {
     pub(crate) waits_for_replica: bool,
 }
 
+/// A socket, or a TLS stream on it.
+trait Transport: Read + Write {}
+
+impl<T: Read + Write> Transport for T {}
+
 struct Link {
-    stream: Transport,
+    stream: Box<dyn Transport>,
+    /// The socket of `stream`, for its options.
+    socket: TcpStream,
     batch: Batch,
     /// Bytes of the batch that have been sent.
     written: usize,
@@ -40,8 +45,6 @@ struct Link {
     awaited: usize,
     /// Present in a mixed load.
     hits: Option<Hits>,
-    /// When sending began; recorded only when measuring latency.
-    sent_at: Option<Instant>,
 }
 
 /// One case, ready to be run over a [`Load`].
@@ -61,17 +64,18 @@ impl Load {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let mut links = Vec::new();
         for index in 0..connections {
-            let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-            stream.set_nodelay(true)?;
-            stream.set_read_timeout(Some(PATIENCE))?;
-            stream.set_write_timeout(Some(PATIENCE))?;
+            let socket = connect(port)?;
             // Edge-triggered: a link reads until it has all it awaits, so no edge is missed, and
             // no call is needed to say when it wants to write.
             let flags = epoll::EventFlags::IN | epoll::EventFlags::OUT | epoll::EventFlags::ET;
-            epoll::add(&epoll, &stream, epoll::EventData::new_u64(index as u64), flags)?;
-            let stream = Transport::new(stream, tls).context("TLS handshake")?;
+            epoll::add(&epoll, &socket, epoll::EventData::new_u64(index as u64), flags)?;
+            let plain = socket.try_clone()?;
+            let stream: Box<dyn Transport> = match tls {
+                Some(client) => Box::new(tls::Stream::new(plain, client.connect(None)?)?),
+                None => Box::new(plain),
+            };
             let batch = Batch::new(Operation::Get, 0, b"", 0);
-            links.push(Link { stream, batch, written: 0, awaited: 0, hits: None, sent_at: None });
+            links.push(Link { stream, socket, batch, written: 0, awaited: 0, hits: None });
         }
         Ok(Self { epoll, links, buffer: vec![0; 256 << 10], waits_for_replica: false })
     }
@@ -106,14 +110,14 @@ impl Load {
                 link.batch.append_wait();
             }
             link.batch.draw(work.keys);
-            link.stream.socket().set_nonblocking(false)?;
+            link.socket.set_nonblocking(false)?;
             link.stream.write_all(link.batch.bytes())?;
             link.stream.read_exact(&mut replies).context("reading the first replies")?;
             if replies != expected {
                 let start = &replies[..replies.len().min(80)];
                 bail!("wrong reply to {}: {}", work.case.name(), start.escape_ascii());
             }
-            link.stream.socket().set_nonblocking(true)?;
+            link.socket.set_nonblocking(true)?;
         }
         Ok(())
     }
@@ -133,12 +137,7 @@ impl Load {
 
     /// Sends `requests` commands (rounded up to full pipelines) and awaits their replies. Returns
     /// their number and the elapsed time. Call [`Self::verify`] first, to encode the pipelines.
-    pub(crate) fn run(
-        &mut self,
-        work: &mut Work<'_>,
-        requests: u64,
-        mut latency: Option<&mut Histogram<u64>>,
-    ) -> Result<(u64, Duration)> {
+    pub(crate) fn run(&mut self, work: &mut Work<'_>, requests: u64) -> Result<(u64, Duration)> {
         let (depth, replies) = (work.case.depth, self.expected_replies(work));
         let expect = Expect { bytes: replies.len(), first: replies[0] };
         let batches = requests.div_ceil(depth as u64);
@@ -148,7 +147,7 @@ impl Load {
         for link in &mut self.links {
             if to_send > 0 {
                 to_send -= 1;
-                link.begin(work.keys, expect.bytes, latency.is_some())?;
+                link.begin(work.keys, expect.bytes)?;
             }
         }
         let mut events = Vec::with_capacity(self.links.len());
@@ -161,12 +160,9 @@ impl Load {
                     continue;
                 }
                 to_finish -= 1;
-                if let (Some(histogram), Some(at)) = (latency.as_deref_mut(), link.sent_at) {
-                    histogram.saturating_record(at.elapsed().as_nanos() as u64);
-                }
                 if to_send > 0 {
                     to_send -= 1;
-                    link.begin(work.keys, expect.bytes, latency.is_some())?;
+                    link.begin(work.keys, expect.bytes)?;
                 }
             }
         }
@@ -220,7 +216,7 @@ impl Hits {
 
 /// Busy-polls for events. If the generator slept, the server would spend CPU time on waking it,
 /// especially in a virtual machine. This core has no other work.
-fn wait(epoll: &OwnedFd, events: &mut Vec<epoll::Event>) -> Result<()> {
+pub(crate) fn wait(epoll: &OwnedFd, events: &mut Vec<epoll::Event>) -> Result<()> {
     let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
     let mut since = None;
     loop {
@@ -230,58 +226,65 @@ fn wait(epoll: &OwnedFd, events: &mut Vec<epoll::Event>) -> Result<()> {
             Err(rustix::io::Errno::INTR) => continue,
             Err(error) => return Err(error).context("waiting for replies"),
         }
-        if since.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
-            bail!("no reply in {PATIENCE:?}: the server hangs, or a reply has the wrong length");
+        if since.get_or_insert_with(Instant::now).elapsed() > REPLY_TIMEOUT {
+            bail!(
+                "no reply in {REPLY_TIMEOUT:?}: the server hangs, or a reply has the wrong length"
+            );
         }
     }
 }
 
 impl Link {
-    fn begin(&mut self, keys: &mut Keys, awaited: usize, timed: bool) -> Result<()> {
+    fn begin(&mut self, keys: &mut Keys, awaited: usize) -> Result<()> {
         self.batch.draw(keys);
         self.written = 0;
         self.awaited = awaited;
-        self.sent_at = timed.then(Instant::now);
         self.write()
     }
 
     fn write(&mut self) -> Result<()> {
         while self.written < self.batch.bytes().len() && self.awaited > 0 {
-            match self.stream.write(&self.batch.bytes()[self.written..]) {
-                Ok(0) => bail!("the server closed a connection"),
-                Ok(n) => self.written += n,
-                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(error).context("sending"),
-            }
+            let unsent = &self.batch.bytes()[self.written..];
+            let Some(count) = transferred(self.stream.write(unsent))? else { break };
+            self.written += count;
         }
         Ok(())
     }
 
     /// Whether the last reply of the pipeline has come.
     fn read(&mut self, buffer: &mut [u8], expect: &Expect) -> Result<bool> {
-        loop {
-            match self.stream.read(buffer) {
-                Ok(0) => bail!("the server closed a connection"),
-                Ok(n) => {
-                    if let Some(hits) = &mut self.hits {
-                        self.awaited += hits.additional_bytes(&buffer[..n])?;
-                    }
-                    let starts = self.hits.is_none() && self.awaited == expect.bytes;
-                    if n > self.awaited || starts && buffer[0] != expect.first {
-                        let start = &buffer[..n.min(80)];
-                        bail!("an unexpected reply: {}", start.escape_ascii());
-                    }
-                    self.awaited -= n;
-                    if self.awaited == 0 {
-                        return Ok(true);
-                    }
-                }
-                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(error).context("receiving"),
+        while let Some(count) = transferred(self.stream.read(buffer))? {
+            if let Some(hits) = &mut self.hits {
+                self.awaited += hits.additional_bytes(&buffer[..count])?;
+            }
+            let starts = self.hits.is_none() && self.awaited == expect.bytes;
+            if count > self.awaited || starts && buffer[0] != expect.first {
+                bail!("an unexpected reply: {}", buffer[..count.min(80)].escape_ascii());
+            }
+            self.awaited -= count;
+            if self.awaited == 0 {
+                return Ok(true);
             }
         }
+        Ok(false)
+    }
+}
+
+/// Opens a blocking connection to a loopback port.
+pub(crate) fn connect(port: u16) -> Result<TcpStream> {
+    let socket = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+    socket.set_nodelay(true)?;
+    socket.set_read_timeout(Some(REPLY_TIMEOUT))?;
+    socket.set_write_timeout(Some(REPLY_TIMEOUT))?;
+    Ok(socket)
+}
+
+/// The byte count of a read or write on a non-blocking socket; `None` if the call would block.
+pub(crate) fn transferred(result: std::io::Result<usize>) -> Result<Option<usize>> {
+    match result {
+        Ok(0) => bail!("the server closed a connection"),
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(None),
+        result => Ok(Some(result?)),
     }
 }
 

@@ -4,15 +4,15 @@
 //! because the load generator never yields its own. Throughput therefore includes their work, and
 //! the CPU time is the primary's alone.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 
 use super::load::Load;
-use super::measure::{self, Metrics, Sample};
+use super::measure::{self, Metrics};
 use super::options::{Case, Options};
-use super::{peers, replicas, report};
+use super::{peers, report};
 use testkit::measured::{self, CommandLine};
 use testkit::replication::wait_for_replica;
-use testkit::{Server, lossless, try_until};
+use testkit::{Server, lossless, try_wait_until};
 
 /// The names of the primaries, and their indexes.
 const NAMES: [&str; 4] = ["holdfast", "holdfast lossless", "valkey", "valkey WAIT 1"];
@@ -45,7 +45,7 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     let (ours, valkey) = (peers::ours(options)?, peers::any_valkey(options)?);
     let programs = [&ours, &ours, &valkey, &valkey].into_iter().zip(NAMES);
     let programs: Vec<CommandLine> = programs
-        .map(|(line, name)| CommandLine { name: name.into(), ..replicas::configured(line) })
+        .map(|(line, name)| CommandLine { name: name.into(), ..peers::for_replication(line) })
         .collect();
     let mut primaries = measured::start_all(&programs)?;
     let replicas = measured::start_all(&programs)?;
@@ -54,7 +54,9 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
         replica.connect()?.query(&format!("REPLICAOF 127.0.0.1 {}", primary.port))?;
         wait_for_replica(primary, replica)?;
     }
-    enable_lossless([&primaries[LOSSLESS], &replicas[LOSSLESS], &witness[0]])?;
+    let primary = &primaries[LOSSLESS];
+    lossless::enable(primary, [primary, &replicas[LOSSLESS], &witness[0]])?;
+    try_wait_until("the replica is in sync", || is_lossless(primary))?;
 
     let prepare = |index: usize, load: &mut Load| load.waits_for_replica = index == VALKEY_WAIT;
     // A lagging replica would take CPU time from the next sample.
@@ -63,21 +65,8 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
         wait_for_replica(primary, &replicas[index])
     };
     let metrics = measure::rounds_with(&options.shape, cases, &mut primaries, prepare, settle)?;
-    print_results(cases, &metrics);
-    if let Some(path) = &options.json {
-        std::fs::write(path, report::json(options, cases, &metrics))?;
-    }
-    let missed = print_targets(cases, &metrics);
-    if options.gate && missed > 0 {
-        bail!("{missed} targets missed");
-    }
-    Ok(())
-}
-
-/// Enables the mode on the first of the witnesses, and waits until its replica is in sync.
-fn enable_lossless(witnesses: [&Server; 3]) -> Result<()> {
-    lossless::enable(witnesses[0], witnesses)?;
-    try_until("the replica is in sync", || Ok(is_lossless(witnesses[0])?.then_some(())))
+    report::print(options, cases, &metrics)?;
+    report::check_targets(options, &print_targets(cases, &metrics))
 }
 
 /// Whether a primary waits for a replica before it replies.
@@ -85,24 +74,11 @@ fn is_lossless(primary: &Server) -> Result<bool> {
     Ok(primary.connect()?.info_in("replication", "lossless")?.as_deref() == Some("ok"))
 }
 
-fn print_results(cases: &[Case], metrics: &[Metrics]) {
-    let head = ["case", "server", "commands/s", "primary CPU µs"];
+/// Prints a line per target, and returns the cases that have missed one.
+fn print_targets(cases: &[Case], metrics: &[Metrics]) -> Vec<String> {
+    let head = ["case", "metric", "lossless to", "ratio", "at least"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
-    for (index, case) in cases.iter().enumerate() {
-        for metric in metrics {
-            let Sample { throughput, cpu } = metric.median(index);
-            let (throughput, cpu) = (format!("{throughput:.0}"), format!("{cpu:.3}"));
-            rows.push(vec![case.name(), metric.server.clone(), throughput, cpu]);
-        }
-    }
-    report::table(&rows);
-}
-
-/// Prints a line per target, and returns the number of missed ones.
-fn print_targets(cases: &[Case], metrics: &[Metrics]) -> usize {
-    let head = ["case", "metric", "lossless to", "ratio", "at least", "result"];
-    let mut rows = vec![head.map(str::to_string).to_vec()];
-    let mut missed = 0;
+    let mut missed = Vec::new();
     for (case, metric, other, minimum) in TARGETS {
         let Some(index) = cases.iter().position(|run| run.name() == case) else { continue };
         let [ours, theirs] = [LOSSLESS, other].map(|server| metrics[server].median(index));
@@ -110,10 +86,9 @@ fn print_targets(cases: &[Case], metrics: &[Metrics]) -> usize {
             Metric::Throughput => ("commands/s", ours.throughput / theirs.throughput),
             Metric::CommandsPerCpuSecond => ("commands/CPU s", theirs.cpu / ours.cpu),
         };
-        missed += usize::from(ratio < minimum);
+        missed.extend((ratio < minimum).then(|| format!("{case} ({metric})")));
         let mut row = [case, metric, NAMES[other]].map(str::to_string).to_vec();
         row.extend([ratio, minimum].map(|number| format!("{number:.2}")));
-        row.push(String::from(if ratio < minimum { "missed" } else { "met" }));
         rows.push(row);
     }
     println!();

@@ -4,12 +4,15 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::batch::{self, Keys};
 use super::cpu;
 use super::load::{Load, Work};
 use super::options::{Case, Operation, Shape};
+use testkit::client::requests;
+use testkit::connection::Connection;
+use testkit::measured::median;
 use testkit::{Certificates, Server};
 
 /// One case on one server, in one round.
@@ -31,15 +34,9 @@ pub(crate) struct Metrics {
 impl Metrics {
     /// The medians of this case.
     pub(crate) fn median(&self, case: usize) -> Sample {
-        let middle = |of: fn(&Sample) -> f64| median(self.samples[case].iter().map(of).collect());
+        let middle = |of: fn(&Sample) -> f64| median(self.samples[case].iter().map(of));
         Sample { throughput: middle(|sample| sample.throughput), cpu: middle(|sample| sample.cpu) }
     }
-}
-
-/// The median of at least one value.
-pub(crate) fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    (values[(values.len() - 1) / 2] + values[values.len() / 2]) / 2.0
 }
 
 /// Loads every server, then runs all rounds.
@@ -97,7 +94,27 @@ pub(crate) fn preload(load: &mut Load, keys: u64, value: &[u8]) -> Result<()> {
     let case = Case { operation: Operation::Set, depth };
     let mut work = Work { case, value, keys: &mut Keys::each(keys) };
     load.verify(&mut work)?;
-    load.run(&mut work, keys, None)?;
+    load.run(&mut work, keys)?;
+    Ok(())
+}
+
+/// Sends lines in pipelines of about 32 KB. An error reply is an error.
+pub(crate) fn send_all(client: &mut Connection, lines: impl Iterator<Item = String>) -> Result<()> {
+    let mut lines = lines.peekable();
+    while lines.peek().is_some() {
+        let (mut pipeline, mut count) = (Vec::new(), 0);
+        while pipeline.len() < 32 << 10
+            && let Some(line) = lines.next()
+        {
+            pipeline.extend(requests([line.as_str()]));
+            count += 1;
+        }
+        client.write_bytes(&pipeline)?;
+        for _ in 0..count {
+            let reply = client.raw_reply()?.context("the server closed the connection")?;
+            ensure!(reply[0] != b'-', "a command failed: {}", reply.escape_ascii());
+        }
+    }
     Ok(())
 }
 
@@ -113,9 +130,9 @@ fn sample(
     let requests = case.requests(shape.seconds);
     load.verify(&mut work)?;
     // Warms up the caches with 5% of the requests, which are not measured.
-    load.run(&mut work, requests / 20, None)?;
+    load.run(&mut work, requests / 20)?;
     let before = cpu::used_by(server.pid())?;
-    let (commands, elapsed) = load.run(&mut work, requests, None)?;
+    let (commands, elapsed) = load.run(&mut work, requests)?;
     let used = settled(server.pid())?.saturating_sub(before);
     Ok(Sample {
         throughput: commands as f64 / elapsed.as_secs_f64(),

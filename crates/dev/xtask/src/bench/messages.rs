@@ -2,20 +2,17 @@
 //!
 //! One connection publishes. It sends the next batch once every subscriber has received the last.
 
-use std::io::{ErrorKind, Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
-use std::time::{Duration, Instant};
-
-use anyhow::{Context, Result, bail, ensure};
-use rustix::buffer::spare_capacity;
-use rustix::event::{Timespec, epoll};
-use rustix::fd::OwnedFd;
-
-use super::cpu;
+use super::load::{connect, transferred, wait};
 use super::options::Options;
-use super::report;
-use testkit::measured::CommandLine;
-use testkit::{Server, measured};
+use super::{cpu, peers, report};
+use anyhow::{Context, Result, ensure};
+use rustix::event::epoll;
+use rustix::fd::OwnedFd;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use testkit::Server;
+use testkit::client::request;
+use testkit::measured::{self, median};
 
 /// Subscribers, messages per batch, batches, and samples per server and round. Where system calls
 /// dominate, host noise exceeds the difference between the servers; short alternating samples
@@ -34,133 +31,95 @@ const TARGETS: [f64; 2] = [1.0, 0.6];
 const CHANNEL: &str = "news";
 /// Bytes in a message.
 const SIZE: usize = 64;
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Measures all programs, prints a line per case, and with `--gate` fails when a target is missed.
-pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
-    let programs: Vec<_> = programs.iter().map(|it| it.with("--maxclients 11000")).collect();
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let programs = peers::programs(options)?;
+    let programs: Vec<_> = programs.iter().map(|line| line.with("--maxclients 11000")).collect();
     let servers = measured::start_all(&programs)?;
-    let mut samples = vec![vec![Vec::new(); servers.len()]; CASES.len()];
-    for round in 0..options.shape.rounds {
-        eprintln!("round {} of {}", round + 1, options.shape.rounds);
-        for (samples, (listeners, depth, times, turns)) in samples.iter_mut().zip(CASES) {
-            for turn in 0..turns * servers.len() {
-                let (samples, server) =
-                    (&mut samples[turn % servers.len()], &servers[turn % servers.len()]);
-                let spent = Audience::gather(server, listeners)?.hear(server, depth, times);
-                samples.push(spent.with_context(|| format!("{listeners} of {}", server.name))?);
-            }
-        }
-    }
-    let missed = print(&servers, &mut samples);
-    if options.gate && missed > 0 {
-        bail!("{missed} of {} targets missed", CASES.len());
-    }
-    Ok(())
-}
-
-/// Prints the medians, and returns the number of missed targets.
-fn print(servers: &[Server], samples: &mut [Vec<Vec<f64>>]) -> usize {
     let mut head = vec![String::from("subscribers"), String::from("depth")];
     head.extend(servers.iter().map(|server| format!("{} µs", server.name)));
     head.extend([String::from("ratio"), String::from("target")]);
-    let (mut rows, mut missed) = (vec![head], 0);
-    for (samples, (listeners, depth, ..)) in samples.iter_mut().zip(CASES) {
-        let medians: Vec<f64> = samples
-            .iter_mut()
-            .map(|samples| {
-                samples.sort_by(f64::total_cmp);
-                samples[samples.len() / 2]
-            })
-            .collect();
-        let mut row = vec![listeners.to_string(), depth.to_string()];
+    let (mut rows, mut missed) = (vec![head], Vec::new());
+    for (subscribers, depth, batches, turns) in CASES {
+        let name = format!("{subscribers} subscribers at depth {depth}");
+        eprintln!("measuring {name}");
+        let mut samples = vec![Vec::new(); servers.len()];
+        for _ in 0..options.shape.rounds * turns {
+            for (server, samples) in servers.iter().zip(&mut samples) {
+                let cpu =
+                    Subscribers::connect(server, subscribers)?.publish(server, depth, batches);
+                samples.push(cpu.with_context(|| format!("{name} of {}", server.name))?);
+            }
+        }
+        let medians: Vec<f64> = samples.into_iter().map(median).collect();
+        let mut row = vec![subscribers.to_string(), depth.to_string()];
         row.extend(medians.iter().map(|cpu| format!("{cpu:.2}")));
         if let [ours, valkey, ..] = medians[..] {
             let target = TARGETS[usize::from(depth > 1)];
-            missed += usize::from(ours / valkey > target);
+            missed.extend((ours / valkey > target).then_some(name));
             row.extend([format!("{:.2}", ours / valkey), format!("{target:.2}")]);
         }
         rows.push(row);
     }
     report::table(&rows);
-    missed
+    report::check_targets(options, &missed)
 }
 
-/// The subscribers and the publisher.
-struct Audience {
+/// Connections that have subscribed to [`CHANNEL`].
+struct Subscribers {
     epoll: OwnedFd,
-    listeners: Vec<TcpStream>,
-    speaker: TcpStream,
+    streams: Vec<TcpStream>,
 }
 
-impl Audience {
-    fn gather(server: &Server, count: usize) -> Result<Self> {
-        let connect = || -> Result<TcpStream> {
-            let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port))?;
-            stream.set_nodelay(true)?;
-            stream.set_read_timeout(Some(PATIENCE))?;
-            Ok(stream)
-        };
+impl Subscribers {
+    fn connect(server: &Server, count: usize) -> Result<Self> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        let mut listeners = Vec::with_capacity(count);
+        let mut streams = Vec::with_capacity(count);
         for index in 0..count {
-            let mut stream = connect()?;
-            stream.write_all(format!("SUBSCRIBE {CHANNEL}\r\n").as_bytes())?;
-            let mut answer = vec![0; "*3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n".len()];
-            stream.read_exact(&mut answer)?;
-            ensure!(answer.ends_with(b":1\r\n"), "{}", answer.escape_ascii());
+            let mut stream = connect(server.port)?;
+            stream.write_all(&request(&["SUBSCRIBE", CHANNEL]))?;
+            let mut reply = vec![0; "*3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n".len()];
+            stream.read_exact(&mut reply)?;
+            ensure!(reply.ends_with(b":1\r\n"), "{}", reply.escape_ascii());
             stream.set_nonblocking(true)?;
             let data = epoll::EventData::new_u64(index as u64);
             epoll::add(&epoll, &stream, data, epoll::EventFlags::IN)?;
-            listeners.push(stream);
+            streams.push(stream);
         }
-        Ok(Self { epoll, listeners, speaker: connect()? })
+        Ok(Self { epoll, streams })
     }
 
     /// The server's CPU time for a message, in microseconds.
-    fn hear(mut self, server: &Server, depth: usize, times: usize) -> Result<f64> {
-        let text = "x".repeat(SIZE);
-        let (name, bytes) = (CHANNEL.len(), text.len());
-        let request =
-            format!("*3\r\n$7\r\nPUBLISH\r\n${name}\r\n{CHANNEL}\r\n${bytes}\r\n{text}\r\n");
-        let batch = request.repeat(depth);
-        let message = format!("*3\r\n$7\r\nmessage\r\n$4\r\n{CHANNEL}\r\n${SIZE}\r\n{text}\r\n");
-        let (mut answers, mut buffer) = (Vec::new(), vec![0; 256 << 10]);
-        let expected = format!(":{}\r\n", self.listeners.len()).repeat(depth);
-        let mut before = cpu::used_by(server.pid())?;
-        let warm = times / 10;
-        for time in 0..times + warm {
-            if time == warm {
-                before = cpu::used_by(server.pid())?;
-            }
-            self.speaker.write_all(batch.as_bytes())?;
-            answers.resize(expected.len(), 0);
-            self.speaker.read_exact(&mut answers)?;
-            ensure!(answers == expected.as_bytes(), "{}", answers.escape_ascii());
-            self.drain(self.listeners.len() * depth * message.len(), &mut buffer)?;
-        }
+    fn publish(mut self, server: &Server, depth: usize, batches: usize) -> Result<f64> {
+        let (mut publisher, text) = (connect(server.port)?, "x".repeat(SIZE));
+        let batch = request(&["PUBLISH", CHANNEL, &text]).repeat(depth);
+        let delivered = self.streams.len() * depth * request(&["message", CHANNEL, &text]).len();
+        let expected = format!(":{}\r\n", self.streams.len()).repeat(depth);
+        let (mut replies, mut buffer) = (vec![0; expected.len()], vec![0; 256 << 10]);
+        let mut send = |_| {
+            publisher.write_all(&batch)?;
+            publisher.read_exact(&mut replies)?;
+            ensure!(replies == expected.as_bytes(), "{}", replies.escape_ascii());
+            self.drain(delivered, &mut buffer)
+        };
+        // The first batches only warm up the caches.
+        (0..batches / 10).try_for_each(&mut send)?;
+        let before = cpu::used_by(server.pid())?;
+        (0..batches).try_for_each(send)?;
         let used = cpu::used_by(server.pid())?.saturating_sub(before);
-        Ok(used.as_secs_f64() * 1e6 / (times * depth) as f64)
+        Ok(used.as_secs_f64() * 1e6 / (batches * depth) as f64)
     }
 
     /// Reads `left` bytes of messages.
     fn drain(&mut self, mut left: usize, buffer: &mut [u8]) -> Result<()> {
-        let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
-        let (began, mut events) = (Instant::now(), Vec::with_capacity(1024));
+        let mut events = Vec::with_capacity(1024);
         while left > 0 {
-            ensure!(began.elapsed() < PATIENCE, "{left} bytes of messages did not arrive");
-            events.clear();
-            epoll::wait(&self.epoll, spare_capacity(&mut events), Some(&at_once))?;
-            for event in &events {
-                match self.listeners[event.data.u64() as usize].read(buffer) {
-                    Ok(0) => bail!("the server disconnected a subscriber"),
-                    Ok(read) => {
-                        left =
-                            left.checked_sub(read).context("received more bytes than expected")?;
-                    }
-                    Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                    Err(error) => return Err(error.into()),
-                }
+            wait(&self.epoll, &mut events)?;
+            for event in events.drain(..) {
+                let stream = &mut self.streams[event.data.u64() as usize];
+                let count = transferred(stream.read(buffer))?.unwrap_or(0);
+                left = left.checked_sub(count).context("received more bytes than expected")?;
             }
         }
         Ok(())

@@ -1,21 +1,23 @@
 //! `--migration`: CLUSTER MIGRATESLOTS under load, compared with Valkey 9.1.
 
-use super::measure::median;
+use super::measure::send_all;
 use super::options::Options;
-use super::redirected_writer::RedirectedWriter;
+use super::scheduled_writer::ScheduledWriter;
 use super::{batch, peers, report};
 use anyhow::{Result, ensure};
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::client::request;
 use testkit::connection::{Connection, text};
-use testkit::measured::CommandLine;
+use testkit::measured::{CommandLine, median};
 use testkit::{Server, cluster, cores, with_load};
 use wire::slot::slot;
 use wire::value::Value;
 
 const SLOTS: u16 = 4096;
 const KEYS: usize = 250_000;
+/// A prime, so that successive SETs have keys in different slots.
+const STRIDE: usize = 104_729;
 /// The load runs this long before and after the migration.
 const MARGIN: Duration = Duration::from_millis(500);
 /// A migration that takes longer counts as failed.
@@ -47,25 +49,23 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let (value, rounds) = (batch::value(options.shape.size), options.shape.rounds);
     let head = ["case", "server", "completed", "seconds", "longest wait ms"];
     let mut table = vec![head.map(String::from).to_vec()];
-    let only = options.only.as_deref().unwrap_or_default();
-    for (name, rate, extra) in CASES.into_iter().filter(|(name, ..)| name.contains(only)) {
+    for (name, rate, extra) in CASES.into_iter().filter(|(name, ..)| name.contains(&options.only)) {
         let mut samples: [Vec<Sample>; 2] = Default::default();
         for round in 1..=rounds {
             eprintln!("{name}: round {round} of {rounds}");
             for (program, samples) in programs.iter().zip(&mut samples) {
-                samples
-                    .push(cores::on_all_cores(|| sample(program, (&keys, &value), rate, extra))?);
+                samples.push(cores::on_all_cores(|| sample(program, &keys, &value, rate, extra))?);
             }
         }
         for (program, samples) in programs.iter().zip(samples) {
-            let completed = samples.iter().filter(|it| it.is_complete).count();
-            let mid = |field: fn(&Sample) -> f64| median(samples.iter().map(field).collect());
+            let completed = samples.iter().filter(|sample| sample.is_complete).count();
+            let mid = |field: fn(&Sample) -> f64| median(samples.iter().map(field));
             table.push(vec![
                 name.into(),
                 program.name.clone(),
                 format!("{completed} of {rounds}"),
-                format!("{:.2}", mid(|it| it.seconds)),
-                format!("{:.1}", mid(|it| it.longest_wait_ms)),
+                format!("{:.2}", mid(|sample| sample.seconds)),
+                format!("{:.1}", mid(|sample| sample.longest_wait_ms)),
             ]);
         }
     }
@@ -76,39 +76,34 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 fn sample(
     program: &CommandLine,
-    (keys, value): (&[String], &[u8]),
+    keys: &[String],
+    value: &[u8],
     rate: u32,
     extra: Option<Extra>,
 ) -> Result<Sample> {
-    let [source, target] = start_cluster(program)?;
-    let mut connection = source.connect()?;
-    for some in keys.chunks(1000) {
-        let sets = some.iter().flat_map(|key| request(&[b"SET", key.as_bytes(), value]));
-        connection.write_bytes(&sets.collect::<Vec<u8>>())?;
-        some.iter().try_for_each(|_| connection.reply().map(drop))?;
+    let program = program.with("--cluster-enabled yes --cluster-port {bus}");
+    let (source, target) = (program.start()?, program.start()?);
+    cluster::form(&[&source, &target], 2)?;
+    let (mut connection, text) = (source.connect()?, str::from_utf8(value)?);
+    send_all(&mut connection, keys.iter().map(|key| format!("SET {key} {text}")))?;
+    if let Some(add) = extra {
+        add(&mut connection, &format!("{{{}}}large", keys[0]))?;
     }
-    extra.map(|add| add(&mut connection, &format!("{{{}}}large", keys[0]))).transpose()?;
-    let writer = RedirectedWriter::connect([source.port, target.port], keys, value)?;
+    let key = |number: usize| keys[number * STRIDE % KEYS].clone();
+    let (ports, period) = (&[source.port, target.port], Duration::from_micros(500));
+    let writer = ScheduledWriter { ports, rate, period, key: &key, value };
     let work = || {
         thread::sleep(MARGIN);
         let migrated = migrate(&mut connection, &target);
         thread::sleep(MARGIN);
         migrated
     };
-    let (wait, (is_complete, took)) = with_load(|is_done| writer.run(rate, is_done), work)?;
+    let (waits, (is_complete, took)) = with_load(|is_done| writer.run(is_done), work)?;
     let owner = if is_complete { &target } else { &source };
     let count = KEYS + usize::from(extra.is_some());
     ensure!(owner.connect()?.query("DBSIZE")? == count.to_string(), "keys are missing");
-    let longest_wait_ms = wait.as_secs_f64() * 1e3;
+    let longest_wait_ms = waits.max() as f64 / 1e6;
     Ok(Sample { is_complete, seconds: took.as_secs_f64(), longest_wait_ms })
-}
-
-/// Two primaries, of which the first has the slots to migrate.
-fn start_cluster(program: &CommandLine) -> Result<[Server; 2]> {
-    let program = program.with("--cluster-enabled yes --cluster-port {bus}");
-    let servers = [program.start()?, program.start()?];
-    cluster::form(&servers.each_ref(), 2)?;
-    Ok(servers)
 }
 
 /// Returns whether the job has succeeded, and how long it has run.
@@ -120,7 +115,8 @@ fn migrate(source: &mut Connection, target: &Server) -> Result<(bool, Duration)>
         thread::sleep(Duration::from_millis(5));
         let Value::Array(jobs) = source.call("CLUSTER GETSLOTMIGRATIONS")? else { break };
         let Some(Value::Array(fields)) = jobs.first() else { break };
-        let state = fields.chunks(2).find(|pair| text(&pair[0]) == "state").map(|it| text(&it[1]));
+        let state =
+            fields.chunks(2).find(|pair| text(&pair[0]) == "state").map(|pair| text(&pair[1]));
         if let Some(state @ ("success" | "failed")) = state.as_deref() {
             return Ok((state == "success", started.elapsed()));
         }

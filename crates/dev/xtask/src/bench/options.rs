@@ -2,6 +2,7 @@
 //!
 //! A case is one operation at one pipeline depth.
 
+use anyhow::{Result, ensure};
 use std::path::PathBuf;
 
 /// The options of `cargo xtask bench`.
@@ -19,29 +20,17 @@ pub(crate) struct Options {
     /// An additional baseline server, as a command line in which {port} is replaced by the port
     #[arg(long, value_name = "COMMAND")]
     pub(crate) floor: Option<String>,
-    /// Do not measure Holdfast
-    #[arg(long)]
-    pub(crate) peers_only: bool,
     #[command(flatten)]
     pub(crate) shape: Shape,
     /// Measure only the cases whose name contains this, for example `get` or `set-16`
-    #[arg(long, value_name = "CASE")]
-    pub(crate) only: Option<String>,
+    #[arg(long, value_name = "CASE", default_value = "")]
+    pub(crate) only: String,
     /// Also write the results to this file, as JSON
     #[arg(long, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
     /// Fail when a target against Valkey is missed
     #[arg(long)]
     pub(crate) gate: bool,
-    /// Compare Holdfast in cluster mode with standalone Holdfast
-    #[arg(long)]
-    pub(crate) cluster: bool,
-    /// Measure bytes per key instead, with a million 16-byte keys and 32-byte values
-    #[arg(long)]
-    pub(crate) memory: bool,
-    /// Measure lists, sets, hashes, sorted sets and streams instead; with --memory, their size
-    #[arg(long)]
-    pub(crate) collections: bool,
     #[command(flatten)]
     pub(crate) instead: Instead,
 }
@@ -49,15 +38,21 @@ pub(crate) struct Options {
 /// What to measure in place of SET and GET.
 #[derive(clap::Args)]
 pub(crate) struct Instead {
+    /// Compare Holdfast in cluster mode with standalone Holdfast
+    #[arg(long)]
+    pub(crate) cluster: bool,
+    /// Measure the bytes per key or element of strings and collections instead
+    #[arg(long)]
+    pub(crate) memory: bool,
+    /// Measure lists, sets, hashes, sorted sets and streams instead
+    #[arg(long)]
+    pub(crate) collections: bool,
     /// Measure PUBLISH instead, with 1, 100 and 10,000 subscribers
     #[arg(long)]
     pub(crate) messages: bool,
     /// Compare Holdfast's proxy with nutcracker, in front of the same two servers
     #[arg(long)]
     pub(crate) proxies: bool,
-    /// Measure latency without pipelining instead, with and without a running BGSAVE
-    #[arg(long)]
-    pub(crate) latency: bool,
     /// Measure defragmentation, list compression, large streams, KEYS and an idle cluster instead
     #[arg(long)]
     pub(crate) workloads: bool,
@@ -78,7 +73,7 @@ pub(crate) struct Instead {
     pub(crate) threads: Option<u8>,
     /// Compare lossless mode with asynchronous replication, and with Valkey's SET and WAIT
     #[arg(long, conflicts_with_all = ["acl", "tls", "cluster", "proxies", "messages"])]
-    #[arg(conflicts_with_all = ["latency", "collections", "memory", "floor", "peers_only"])]
+    #[arg(conflicts_with_all = ["collections", "memory", "floor"])]
     pub(crate) lossless: bool,
 }
 
@@ -101,10 +96,10 @@ pub(crate) struct Shape {
     #[arg(long, default_value_t = 1.0, default_value_if("lossless", "true", "0.5"))]
     pub(crate) seconds: f64,
     /// Connect to every server as an ACL user that is restricted to some commands and keys
-    #[arg(long, conflicts_with_all = ["proxies", "messages", "latency", "collections", "memory"])]
+    #[arg(long, conflicts_with_all = ["proxies", "messages", "collections", "memory"])]
     pub(crate) acl: bool,
     /// Connect to every server with TLS 1.3 and a client certificate, at depths 1 and 16
-    #[arg(long, conflicts_with_all = ["proxies", "messages", "latency", "collections", "memory"])]
+    #[arg(long, conflicts_with_all = ["proxies", "messages", "collections", "memory"])]
     #[arg(conflicts_with_all = ["cluster", "floor", "build_peers"])]
     pub(crate) tls: bool,
 }
@@ -144,6 +139,12 @@ pub(crate) struct Case {
 }
 
 impl Case {
+    /// Each of these operations at each of these depths.
+    pub(crate) fn all(operations: &[Operation], depths: &[usize]) -> Vec<Case> {
+        let at = |&depth| operations.iter().map(move |&operation| Case { operation, depth });
+        depths.iter().flat_map(at).collect()
+    }
+
     /// The name in `--only` and in tables, such as `set-16`.
     pub(crate) fn name(self) -> String {
         format!("{}-{}", self.operation.label().to_lowercase(), self.depth)
@@ -165,35 +166,18 @@ impl Case {
 pub(crate) const MANY_KEYS: u64 = 5_000_000;
 
 impl Options {
-    /// The cases to run.
-    pub(crate) fn cases(&self) -> Vec<Case> {
-        let mut cases = self.all_cases();
-        if let Some(only) = &self.only {
-            let wanted = |case: &Case| case.name() == *only;
-            if cases.iter().any(wanted) {
-                cases.retain(wanted);
-            } else {
-                cases.retain(|case| case.name().contains(only.as_str()));
-            }
-        }
-        cases
-    }
-
-    /// The names of all cases, for error messages.
-    pub(crate) fn case_names(&self) -> String {
-        self.all_cases().iter().map(|case| case.name()).collect::<Vec<_>>().join(", ")
-    }
-
-    fn all_cases(&self) -> Vec<Case> {
-        let mut cases = Vec::new();
+    /// The case that `--only` names, or else those whose name contains it.
+    pub(crate) fn cases(&self) -> Result<Vec<Case>> {
         let is_shallow =
             self.shape.is_secured() || self.instead.lossless || self.instead.threads.is_some();
         let depths: &[usize] = if is_shallow { &[1, 16] } else { &[1, 16, 64] };
-        for &depth in depths {
-            for operation in [Operation::Set, Operation::Get] {
-                cases.push(Case { operation, depth });
-            }
+        let mut cases = Case::all(&[Operation::Set, Operation::Get], depths);
+        let names: Vec<String> = cases.iter().map(|case| case.name()).collect();
+        if names.contains(&self.only) {
+            cases.retain(|case| case.name() == self.only);
         }
-        cases
+        cases.retain(|case| case.name().contains(&self.only));
+        ensure!(!cases.is_empty(), "--only matches no case; the cases are: {}", names.join(", "));
+        Ok(cases)
     }
 }

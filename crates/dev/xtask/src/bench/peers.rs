@@ -13,10 +13,7 @@ use testkit::{Certificates, Program};
 
 /// Returns Holdfast, then Valkey and Redis if available, then the `--floor` server.
 pub(crate) fn programs(options: &Options) -> Result<Vec<CommandLine>> {
-    let mut programs = Vec::new();
-    if !options.peers_only {
-        programs.push(ours(options)?);
-    }
+    let mut programs = vec![ours(options)?];
     match valkey(options)? {
         Some(path) => programs.push(CommandLine::server(Program::Valkey, path)),
         None => eprintln!("Valkey not found: build it with --build-peers, or pass --valkey PATH"),
@@ -31,6 +28,12 @@ pub(crate) fn programs(options: &Options) -> Result<Vec<CommandLine>> {
         programs.push(CommandLine { name: "floor".into(), command });
     }
     Ok(programs)
+}
+
+/// Holdfast, Valkey and Redis 8.8.
+pub(crate) fn with_redis_8(options: &Options) -> Result<[CommandLine; 3]> {
+    let redis = CommandLine::server(Program::Redis88, Program::Redis88.locate()?);
+    Ok([ours(options)?, any_valkey(options)?, redis])
 }
 
 /// Holdfast: the binary given by `--ours`, or the `dist` build of this tree.
@@ -65,4 +68,9 @@ pub(crate) fn require_tls(program: &mut CommandLine, certificates: &Certificates
     let directives = ["--port", "0", "--tls-port", "{port}", "--tls-protocols", "TLSv1.3"];
     program.command.extend(directives.map(String::from));
     program.command.extend(certificates.server_args());
+}
+
+/// The command line of a primary or replica whose link survives any lag.
+pub(crate) fn for_replication(program: &CommandLine) -> CommandLine {
+    program.with("--repl-diskless-sync-delay 0 --client-output-buffer-limit replica 0 0 0")
 }

@@ -7,8 +7,8 @@ use anyhow::{Result, bail, ensure};
 use super::measure::Metrics;
 use super::options::{Case, MANY_KEYS, Operation, Options, Shape};
 
-/// Prints one line per case and server.
-pub(crate) fn print(cases: &[Case], metrics: &[Metrics]) {
+/// Prints one line per case and server, and writes the file of `--json`.
+pub(crate) fn print(options: &Options, cases: &[Case], metrics: &[Metrics]) -> Result<()> {
     let head = ["case", "server", "commands/s", "CPU µs", "to valkey", "to redis"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
     for (index, case) in cases.iter().enumerate() {
@@ -24,6 +24,19 @@ pub(crate) fn print(cases: &[Case], metrics: &[Metrics]) {
         }
     }
     table(&rows);
+    if let Some(path) = &options.json {
+        std::fs::write(path, json(options, cases, metrics))?;
+    }
+    Ok(())
+}
+
+/// Lists the cases that have missed their target. With `--gate`, they are an error.
+pub(crate) fn check_targets(options: &Options, missed: &[String]) -> Result<()> {
+    if !missed.is_empty() {
+        println!("missed: {}", missed.join(", "));
+        ensure!(!options.gate, "{} targets missed", missed.len());
+    }
+    Ok(())
 }
 
 /// The CPU time of this server over that of a peer.
@@ -43,21 +56,18 @@ pub(crate) fn compare_cpu(
     target: fn(&Case) -> f64,
 ) -> Result<()> {
     let mut rows = vec![["case", first, second, "ratio", "target"].map(str::to_string).to_vec()];
-    let mut missed = 0;
+    let mut missed = Vec::new();
     for (index, case) in cases.iter().enumerate() {
         let times = [0, 1].map(|n: usize| metrics[n].median(index).cpu);
         let (ratio, target) = (ratio(times), target(case));
-        missed += usize::from(ratio > target);
+        missed.extend((ratio > target).then(|| case.name()));
         let mut row = vec![case.name()];
         row.extend(times.map(|cpu| format!("{cpu:.3}")));
         row.extend([format!("{ratio:.2}"), format!("{target:.2}")]);
         rows.push(row);
     }
     table(&rows);
-    if options.gate && missed > 0 {
-        bail!("{missed} of {} targets missed", cases.len());
-    }
-    Ok(())
+    check_targets(options, &missed)
 }
 
 /// Prints rows in aligned columns: words to the left, numbers to the right.
@@ -82,7 +92,7 @@ pub(crate) fn table(rows: &[Vec<String>]) {
 }
 
 /// The results as a JSON array, one object per case and server.
-pub(crate) fn json(options: &Options, cases: &[Case], metrics: &[Metrics]) -> String {
+fn json(options: &Options, cases: &[Case], metrics: &[Metrics]) -> String {
     let mut objects = Vec::new();
     for (index, case) in cases.iter().enumerate() {
         for metric in metrics {
@@ -108,21 +118,17 @@ pub(crate) fn json(options: &Options, cases: &[Case], metrics: &[Metrics]) -> St
 /// Fails if Holdfast misses a target against Valkey.
 pub(crate) fn gate(options: &Options, cases: &[Case], metrics: &[Metrics]) -> Result<()> {
     ensure!(options.shape.size == 256, "the targets are for values of 256 bytes");
-    let Some(ours) = metrics.iter().find(|metric| metric.server == "holdfast") else {
-        bail!("--gate needs results for Holdfast: omit --peers-only");
-    };
-    let mut missed = 0;
+    let mut missed = Vec::new();
     for (index, case) in cases.iter().enumerate() {
-        let Some(ratio) = ratio(metrics, ours, "valkey", index) else {
+        let Some(ratio) = ratio(metrics, &metrics[0], "valkey", index) else {
             bail!("--gate needs results for Valkey: pass --build-peers or --valkey PATH");
         };
         let target = target(&options.shape, *case);
         if ratio > target {
-            println!("missed: {} takes {ratio:.3} of Valkey's CPU, limit {target}", case.name());
-            missed += 1;
+            missed.push(format!("{} ({ratio:.3} of Valkey's CPU, limit {target})", case.name()));
         }
     }
-    ensure!(missed <= 0, "{missed} of {} targets missed", cases.len());
+    check_targets(options, &missed)?;
     println!("all {} targets met", cases.len());
     Ok(())
 }

@@ -3,13 +3,14 @@
 //! The measure is the growth of `allocator_resident` after MEMORY PURGE. Unlike the RSS, it does
 //! not move in steps of huge pages, so small datasets suffice. It includes fragmentation.
 
+use super::measure::send_all;
 use super::options::Options;
 use super::peers;
 use anyhow::{Result, ensure};
 use std::ops::Range;
 use std::time::Duration;
-use testkit::Program;
 use testkit::connection::Connection;
+use testkit::in_parallel;
 use testkit::measured::CommandLine;
 
 const COUNTS: [usize; 6] = [1, 10, 100, 300, 1000, 10_000];
@@ -59,19 +60,19 @@ impl Point {
         format!("{:?}{ttl}:{}x{}B", self.kind, self.count, self.size).to_lowercase()
     }
 
-    /// The commands that add some of a key's elements.
-    fn add(self, numbers: Range<usize>) -> Vec<Vec<String>> {
+    /// The commands that add some elements to `KEY`.
+    fn add(self, numbers: Range<usize>) -> Vec<String> {
         let numbers: Vec<usize> = numbers.collect();
         let batch = if self.kind == Kind::Stream { 1 } else { 20 };
         let command = |numbers: &[usize]| {
             let mut line = match (self.kind, self.has_ttl) {
-                (Kind::String, _) => "SET".into(),
-                (Kind::List, _) => "RPUSH".into(),
-                (Kind::Set, _) => "SADD".into(),
-                (Kind::Zset, _) => "ZADD".into(),
-                (Kind::Hash, false) => "HSET".into(),
-                (Kind::Hash, true) => format!("HSETEX EX 99999 FIELDS {}", numbers.len()),
-                (Kind::Stream, _) => String::from("XADD * field"),
+                (Kind::String, _) => "SET KEY".into(),
+                (Kind::List, _) => "RPUSH KEY".into(),
+                (Kind::Set, _) => "SADD KEY".into(),
+                (Kind::Zset, _) => "ZADD KEY".into(),
+                (Kind::Hash, false) => "HSET KEY".into(),
+                (Kind::Hash, true) => format!("HSETEX KEY EX 99999 FIELDS {}", numbers.len()),
+                (Kind::Stream, _) => String::from("XADD KEY * field"),
             };
             for &number in numbers {
                 line += &match self.kind {
@@ -80,26 +81,26 @@ impl Point {
                     _ => format!(" {}", self.element(number)),
                 };
             }
-            words(&line)
+            line
         };
-        let expire = (self.has_ttl && self.kind != Kind::Hash).then(|| words("EXPIRE 99999"));
+        let expire = (self.has_ttl && self.kind != Kind::Hash).then(|| "EXPIRE KEY 99999".into());
         numbers.chunks(batch).map(command).chain(expire).collect()
     }
 
-    /// The commands that replace the older half of a key's elements.
-    fn churn(self) -> Vec<Vec<String>> {
+    /// The commands that replace the older half of the elements of `KEY`.
+    fn churn(self) -> Vec<String> {
         let half = self.count.div_ceil(2);
         let each =
             |name: &dyn Fn(usize) -> String| (0..half).map(name).collect::<Vec<_>>().join(" ");
         let remove = match self.kind {
-            Kind::String => "DEL".into(),
-            Kind::List => format!("LTRIM {half} -1"),
-            Kind::Set => format!("SREM {}", each(&|number| self.element(number))),
-            Kind::Zset => format!("ZREM {}", each(&|number| self.element(number))),
-            Kind::Hash => format!("HDEL {}", each(&|number| format!("field{number}"))),
-            Kind::Stream => format!("XTRIM MAXLEN {}", self.count - half),
+            Kind::String => "DEL KEY".into(),
+            Kind::List => format!("LTRIM KEY {half} -1"),
+            Kind::Set => format!("SREM KEY {}", each(&|number| self.element(number))),
+            Kind::Zset => format!("ZREM KEY {}", each(&|number| self.element(number))),
+            Kind::Hash => format!("HDEL KEY {}", each(&|number| format!("field{number}"))),
+            Kind::Stream => format!("XTRIM KEY MAXLEN {}", self.count - half),
         };
-        [vec![words(&remove)], self.add(self.count..self.count + half)].concat()
+        [vec![remove], self.add(self.count..self.count + half)].concat()
     }
 
     fn element(self, number: usize) -> String {
@@ -116,7 +117,7 @@ impl Point {
         run_for_keys(&mut client, 0..first, &add)?;
         run_for_keys(&mut client, 0..first, &self.churn())?;
         let before = resident(&mut client)?;
-        let measured = |commands: Vec<Vec<String>>| {
+        let measured = |commands: Vec<String>| {
             run_for_keys(&mut client, first..first + keys, &commands)?;
             anyhow::Ok((resident(&mut client)? - before) / keys as f64)
         };
@@ -125,39 +126,12 @@ impl Point {
     }
 }
 
-fn words(line: &str) -> Vec<String> {
-    line.split(' ').map(String::from).collect()
-}
-
-/// Sends the commands for each key, which becomes their first argument.
-fn run_for_keys(
-    client: &mut Connection,
-    keys: Range<usize>,
-    commands: &[Vec<String>],
-) -> Result<()> {
-    let bulk = |word: &String| format!("${}\r\n{word}\r\n", word.len());
-    let encode = |words: &Vec<String>| {
-        let head = format!("*{}\r\n{}$16\r\n", words.len() + 1, bulk(&words[0]));
-        (head, words[1..].iter().map(bulk).collect::<String>())
-    };
-    let (encoded, mut batch, mut count) =
-        (commands.iter().map(encode).collect::<Vec<_>>(), Vec::new(), 0);
-    for number in keys.clone() {
-        let key = format!("key:{number:012}\r\n");
-        for (index, (head, tail)) in encoded.iter().enumerate() {
-            [head, &key, tail].iter().for_each(|part| batch.extend_from_slice(part.as_bytes()));
-            count += 1;
-            if batch.len() < 32 << 10 && (number + 1, index + 1) != (keys.end, encoded.len()) {
-                continue;
-            }
-            client.write_bytes(&std::mem::take(&mut batch))?;
-            for _ in 0..std::mem::take(&mut count) {
-                let reply = client.raw_reply()?.unwrap_or(b"-the connection was closed");
-                ensure!(reply[0] != b'-', "a command failed: {}", reply.escape_ascii());
-            }
-        }
-    }
-    Ok(())
+/// Sends the commands for each key, which replaces `KEY` in them.
+fn run_for_keys(client: &mut Connection, keys: Range<usize>, commands: &[String]) -> Result<()> {
+    let lines = keys.flat_map(|number| {
+        commands.iter().map(move |line| line.replacen("KEY", &format!("key:{number:012}"), 1))
+    });
+    send_all(client, lines)
 }
 
 fn resident(client: &mut Connection) -> Result<f64> {
@@ -171,21 +145,15 @@ fn resident(client: &mut Connection) -> Result<f64> {
 
 /// Prints each point whose name contains `--only`, and a summary.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let redis = CommandLine::server(Program::Redis88, Program::Redis88.locate()?);
-    let programs = [peers::ours(options)?, peers::any_valkey(options)?, redis];
-    let only = options.only.as_deref().unwrap_or_default();
-    let points: Vec<_> = Point::all().into_iter().filter(|it| it.name().contains(only)).collect();
+    let (programs, mut points) = (peers::with_redis_8(options)?, Point::all());
+    points.retain(|point| point.name().contains(&options.only));
     ensure!(!points.is_empty(), "--only matches no point; an example is hash-ttl:10x100b");
     println!("{:22}  Holdfast    Valkey     Redis  ratio  after churn", "bytes per key");
     let mut ratios = Vec::new();
     for point in points {
-        let [ours, valkey, redis] = std::thread::scope(|scope| {
-            let threads = programs.each_ref().map(|it| scope.spawn(|| point.measure(it)));
-            threads.map(|thread| thread.join().expect("a measurement does not panic"))
-        });
-        let bytes = [ours?, valkey?, redis?];
+        let bytes = in_parallel(&programs, |program| point.measure(program))?;
         let ratio = [0, 1].map(|at| bytes[0][at] / bytes[1][at].min(bytes[2][at]));
-        let cells = bytes.map(|[fresh, _]| format!("{fresh:10.0}")).concat();
+        let cells: String = bytes.iter().map(|[fresh, _]| format!("{fresh:10.0}")).collect();
         println!("{:22}{cells}{:7.2}{:13.2}", point.name(), ratio[0], ratio[1]);
         ratios.extend(ratio);
     }

@@ -1,36 +1,28 @@
-//! Open-loop latency of SET during BGSAVE, a full sync and an AOF rewrite.
-//!
-//! Requests are sent on a fixed schedule, and a latency counts from the time at which its request
-//! was due. A stall therefore affects every request that falls into it.
+//! Open-loop latency of SET at rest, and during BGSAVE, a full sync and an AOF rewrite.
 
-use super::batch::{self, Batch, Keys};
 use super::deployed::Row;
 use super::load::Load;
-use super::measure::{median, preload};
-use super::options::{Operation, Shape};
-use super::{cpu, replicas};
+use super::measure::preload;
+use super::options::Shape;
+use super::scheduled_writer::ScheduledWriter;
+use super::{batch, cpu, peers};
 use anyhow::{Result, ensure};
 use hdrhistogram::Histogram;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::setpriority_process;
-use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
-use std::time::{Duration, Instant};
-use testkit::measured::CommandLine;
+use std::time::Duration;
+use testkit::measured::{CommandLine, median};
 use testkit::replication::wait_for_replica;
 use testkit::{Server, cores, try_wait_until, with_load};
 
 const KEYS: u64 = 3_000_000;
-/// Five SETs every 250 µs are 20,000 per second.
-const BURST: usize = 5;
-const PERIOD: Duration = Duration::from_micros(250);
 
 /// Runs a background operation on a server until it ends. Returns any server that it has started.
 type Activity = fn(&Server, &CommandLine) -> Result<Option<Server>>;
 
-const ACTIVITIES: [(&str, Activity); 4] = [
+const ACTIVITIES: [(&str, Activity); 5] = [
+    ("At rest", rest),
     ("BGSAVE", save),
     ("Full sync, discarded", discarded_sync),
     ("Full sync, local replica", full_sync),
@@ -39,7 +31,7 @@ const ACTIVITIES: [(&str, Activity); 4] = [
 
 /// The median p99.9 and maximum of each activity, in milliseconds.
 pub(crate) fn measure(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<Row>> {
-    let configure = |it| replicas::configured(it).with("--auto-aof-rewrite-percentage 0");
+    let configure = |line| peers::for_replication(line).with("--auto-aof-rewrite-percentage 0");
     let (programs, value) = (programs.each_ref().map(configure), batch::value(shape.size));
     // A child process or a background thread can use the second core.
     let servers: Vec<Server> =
@@ -68,8 +60,8 @@ pub(crate) fn measure(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<
             }
         }
         for (statistic, quantile) in [("p99.9", 0.999), ("maximum", 1.0)] {
-            let millis = |it: &Histogram<u64>| it.value_at_quantile(quantile) as f64 / 1e6;
-            let metrics = rounds.each_ref().map(|it| median(it.iter().map(millis).collect()));
+            let millis = |round: &Histogram<u64>| round.value_at_quantile(quantile) as f64 / 1e6;
+            let metrics = rounds.each_ref().map(|rounds| median(rounds.iter().map(millis)));
             rows.push(Row { name: format!("{name}: {statistic} latency"), unit: "ms", metrics });
         }
     }
@@ -82,6 +74,11 @@ fn wait_until_zero(server: &Server, field: &str) -> Result<()> {
         thread::sleep(Duration::from_millis(50));
         Ok(connection.info_in("persistence", field)?.as_deref() == Some("0"))
     })
+}
+
+fn rest(_: &Server, _: &CommandLine) -> Result<Option<Server>> {
+    thread::sleep(Duration::from_secs(2));
+    Ok(None)
 }
 
 fn save(server: &Server, _: &CommandLine) -> Result<Option<Server>> {
@@ -139,53 +136,8 @@ fn under_load<T>(
     value: &[u8],
     work: impl FnOnce() -> Result<T>,
 ) -> Result<Histogram<u64>> {
-    let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-    stream.set_nodelay(true)?;
-    stream.set_nonblocking(true)?;
-    Ok(with_load(|is_done| write_on_schedule(stream, value, is_done), work)?.0)
-}
-
-fn write_on_schedule(
-    mut stream: TcpStream,
-    value: &[u8],
-    is_done: &AtomicBool,
-) -> Result<Histogram<u64>> {
-    // Without this priority, which needs root, the generator's own delays add to the latencies.
-    let _ = setpriority_process(None, -20);
-    let (mut batch, mut keys) =
-        (Batch::new(Operation::Set, BURST, value, 0), Keys::random(KEYS, 1));
-    let mut latencies = Histogram::new_with_bounds(1_000, 60_000_000_000, 3)?;
-    let (began, mut unsent, mut buffer) = (Instant::now(), Vec::new(), vec![0; 64 << 10]);
-    let due = |burst: usize| began + PERIOD * burst as u32;
-    let (mut bursts, mut reply_bytes, mut replies) = (0, 0, 0);
-    while !is_done.load(Relaxed) || replies < bursts * BURST {
-        while !is_done.load(Relaxed) && due(bursts) <= Instant::now() {
-            batch.draw(&mut keys);
-            unsent.extend_from_slice(batch.bytes());
-            bursts += 1;
-        }
-        if !unsent.is_empty() {
-            let written = unless_blocked(stream.write(&unsent))?.unwrap_or(0);
-            unsent.drain(..written);
-        }
-        let timeout = Timespec::try_from(due(bursts).saturating_duration_since(Instant::now()))?;
-        poll(&mut [PollFd::new(&stream, PollFlags::IN)], Some(&timeout))?;
-        if let Some(len) = unless_blocked(stream.read(&mut buffer))? {
-            ensure!(len > 0 && !buffer[..len].contains(&b'-'), "a SET failed");
-            reply_bytes += len;
-        }
-        while replies < reply_bytes / "+OK\r\n".len() {
-            latencies.saturating_record(due(replies / BURST).elapsed().as_nanos() as u64);
-            replies += 1;
-        }
-        ensure!(due(replies / BURST).elapsed() < testkit::TIMEOUT, "the server does not reply");
-    }
-    Ok(latencies)
-}
-
-pub(crate) fn unless_blocked(result: std::io::Result<usize>) -> Result<Option<usize>> {
-    match result {
-        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(None),
-        result => Ok(Some(result?)),
-    }
+    let key = |number| format!("key:{:012}", batch::below(&mut (number as u64), KEYS));
+    let period = Duration::from_micros(250);
+    let writer = ScheduledWriter { ports: &[port], rate: 20_000, period, key: &key, value };
+    Ok(with_load(|is_done| writer.run(is_done), work)?.0)
 }

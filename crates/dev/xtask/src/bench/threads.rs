@@ -13,7 +13,7 @@ const IDLE_PERIOD: Duration = Duration::from_secs(5);
 /// Prints the CPU time per command, the round trip of a single client, and the CPU time at rest.
 pub(crate) fn run(options: &Options, cases: &[Case], threads: u8) -> Result<()> {
     let programs = [peers::ours(options)?, peers::any_valkey(options)?];
-    let programs = programs.iter().flat_map(|it| [1, threads].map(|n| with_threads(it, n)));
+    let programs = programs.iter().flat_map(|line| [1, threads].map(|n| with_threads(line, n)));
     let programs: Vec<CommandLine> = programs.collect();
     let mut servers: Vec<Server> =
         cores::on_all_cores(|| programs.iter().map(CommandLine::start).collect())?;
@@ -23,7 +23,7 @@ pub(crate) fn run(options: &Options, cases: &[Case], threads: u8) -> Result<()> 
     rows[0].extend(["to one thread", "to valkey"].map(String::from));
     let metrics = measure::rounds(&options.shape, cases, &mut servers)?;
     for (index, case) in cases.iter().enumerate() {
-        let cpu = metrics.iter().map(|it| it.median(index).cpu);
+        let cpu = metrics.iter().map(|server| server.median(index).cpu);
         rows.push(row(&format!("{}: CPU µs", case.name()), cpu.collect()));
     }
 
@@ -44,16 +44,17 @@ fn with_threads(program: &CommandLine, count: u8) -> CommandLine {
 }
 
 fn idle(servers: &[Server]) -> Result<Vec<f64>> {
-    let used = || servers.iter().map(|it| cpu::used_by(it.pid())).collect::<Result<Vec<_>>>();
+    let used = || -> Result<Vec<Duration>> {
+        servers.iter().map(|server| cpu::used_by(server.pid())).collect()
+    };
     let before = used()?;
     std::thread::sleep(IDLE_PERIOD);
-    let share =
-        |(after, before): (Duration, Duration)| (after - before).div_duration_f64(IDLE_PERIOD);
-    Ok(used()?.into_iter().zip(before).map(|it| share(it) * 100.0).collect())
+    let spent = used()?.into_iter().zip(before).map(|(after, before)| after - before);
+    Ok(spent.map(|time| time.div_duration_f64(IDLE_PERIOD) * 100.0).collect())
 }
 
 /// The results of Holdfast and Valkey, each with one thread and with several, and two ratios.
 fn row(name: &str, mut metrics: Vec<f64>) -> Vec<String> {
     metrics.extend([metrics[1] / metrics[0], metrics[1] / metrics[3]]);
-    [name.to_string()].into_iter().chain(metrics.iter().map(|it| format!("{it:.2}"))).collect()
+    [name.to_string()].into_iter().chain(metrics.iter().map(|n| format!("{n:.2}"))).collect()
 }

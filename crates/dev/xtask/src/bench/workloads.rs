@@ -2,6 +2,7 @@
 //!
 //! Every row starts new servers, one program after the other. Lower is better in all of them.
 
+use super::measure::send_all;
 use super::options::Options;
 use super::{cpu, peers, report};
 use anyhow::{Result, ensure};
@@ -10,7 +11,6 @@ use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::measured::CommandLine;
 use testkit::{Server, cluster, try_wait_until};
-use wire::value::Value;
 
 /// The names of a workload's rows, and how to measure them.
 type Workload = (&'static [&'static str], fn(&CommandLine) -> Result<Vec<f64>>);
@@ -28,8 +28,7 @@ const WORKLOADS: [Workload; 6] = [
 pub(crate) fn run(options: &Options) -> Result<()> {
     let (ours, valkey) = (peers::ours(options)?, peers::any_valkey(options)?);
     let mut rows = vec![["workload", "Holdfast", "Valkey", "ratio"].map(String::from).to_vec()];
-    let only = options.only.as_deref().unwrap_or_default();
-    for (names, measure) in WORKLOADS.iter().filter(|(names, _)| names[0].contains(only)) {
+    for (names, measure) in WORKLOADS.iter().filter(|(names, _)| names[0].contains(&options.only)) {
         for (name, (own, peer)) in names.iter().zip(measure(&ours)?.iter().zip(measure(&valkey)?)) {
             let metrics = [*own, peer, own / peer].map(|metric| format!("{metric:.2}"));
             rows.push([name.to_string()].into_iter().chain(metrics).collect());
@@ -46,21 +45,6 @@ fn start(program: &CommandLine, arguments: &str) -> Result<(Server, Connection)>
     Ok((server, client))
 }
 
-/// Sends one command for each number.
-fn load(
-    client: &mut Connection,
-    numbers: impl Iterator<Item = usize>,
-    line: impl Fn(usize) -> String,
-) -> Result<()> {
-    let mut lines = numbers.map(line).peekable();
-    while lines.peek().is_some() {
-        let replies = client.pipeline(&lines.by_ref().take(1000).collect::<Vec<_>>())?;
-        let error = replies.iter().find(|reply| matches!(reply, Value::Error(_)));
-        ensure!(error.is_none(), "a command failed: {error:?}");
-    }
-    Ok(())
-}
-
 fn wait_for(client: &mut Connection, field: &str, value: &str) -> Result<()> {
     try_wait_until(field, || Ok(client.info(field)? == value))
 }
@@ -74,8 +58,8 @@ fn defragmented(program: &CommandLine) -> Result<Vec<f64>> {
     let (server, mut client) =
         start(program, "--activedefrag yes --active-defrag-ignore-bytes 1mb")?;
     let value = "v".repeat(300);
-    load(&mut client, 0..200_000, |n| format!("SET key:{n} {value}"))?;
-    load(&mut client, (0..200_000).filter(|n| n % 10 != 0), |n| format!("DEL key:{n}"))?;
+    send_all(&mut client, (0..200_000).map(|n| format!("SET key:{n} {value}")))?;
+    send_all(&mut client, (0..200_000).filter(|n| n % 10 != 0).map(|n| format!("DEL key:{n}")))?;
     sleep(Duration::from_secs(30));
     Ok(vec![server.resident() as f64 / 1e6])
 }
@@ -83,9 +67,8 @@ fn defragmented(program: &CommandLine) -> Result<Vec<f64>> {
 /// 50,000 similar jobs with `list-compress-depth 1`.
 fn compressed_list(program: &CommandLine) -> Result<Vec<f64>> {
     let (_server, mut client) = start(program, "--list-compress-depth 1")?;
-    load(&mut client, 0..50_000, |n| {
-        format!("RPUSH jobs id={n};class=Mailer;queue=default;retry=true;args=welcome")
-    })?;
+    let job = |n| format!("RPUSH jobs id={n};class=Mailer;queue=default;retry=true;args=welcome");
+    send_all(&mut client, (0..50_000).map(job))?;
     Ok(vec![client.query("MEMORY USAGE jobs SAMPLES 0")?.parse::<f64>()? / 1e6])
 }
 
@@ -95,7 +78,7 @@ fn stream(program: &CommandLine) -> Result<Vec<f64>> {
     let entry = |n| {
         format!("XADD events * sensor s{} temperature {} note reading-{n:016}", n % 1000, n % 97)
     };
-    load(&mut client, 0..2_000_000, entry)?;
+    send_all(&mut client, (0..2_000_000).map(entry))?;
     let began = Instant::now();
     client.query("BGSAVE")?;
     wait_for(&mut client, "rdb_bgsave_in_progress", "0")?;
@@ -109,7 +92,7 @@ fn stream(program: &CommandLine) -> Result<Vec<f64>> {
 /// KEYS over 2 million keys, of which none matches.
 fn keys(program: &CommandLine) -> Result<Vec<f64>> {
     let (server, mut client) = start(program, "")?;
-    load(&mut client, 0..2_000_000, |n| format!("SET key:{n} value"))?;
+    send_all(&mut client, (0..2_000_000).map(|n| format!("SET key:{n} value")))?;
     let before = cpu::used_by(server.pid())?;
     client.call("KEYS other:*")?;
     Ok(vec![(cpu::used_by(server.pid())? - before).as_secs_f64()])
@@ -119,8 +102,9 @@ fn keys(program: &CommandLine) -> Result<Vec<f64>> {
 fn groups(program: &CommandLine) -> Result<Vec<f64>> {
     let (_server, mut client) = start(program, "")?;
     let before = used_megabytes(&mut client)?;
-    load(&mut client, 0..100_000, |n| format!("XGROUP CREATE events group:{n} $ MKSTREAM"))?;
-    load(&mut client, 0..100_000, |n| format!("XGROUP CREATECONSUMER events group:{n} worker"))?;
+    let group = |n| format!("XGROUP CREATE events group:{n} $ MKSTREAM");
+    let consumer = |n| format!("XGROUP CREATECONSUMER events group:{n} worker");
+    send_all(&mut client, (0..100_000).map(group).chain((0..100_000).map(consumer)))?;
     Ok(vec![used_megabytes(&mut client)? - before])
 }
 
@@ -133,9 +117,9 @@ fn idle_cluster(program: &CommandLine) -> Result<Vec<f64>> {
     for primary in 0..3 {
         cluster::replicate(&servers[primary + 3], &servers[primary])?;
     }
-    clients[3..].iter_mut().try_for_each(|it| wait_for(it, "master_link_status", "up"))?;
+    clients[3..].iter_mut().try_for_each(|client| wait_for(client, "master_link_status", "up"))?;
     sleep(Duration::from_secs(3));
-    let used = || servers.iter().map(|it| cpu::used_by(it.pid())).sum::<Result<Duration>>();
+    let used = || servers.iter().map(|node| cpu::used_by(node.pid())).sum::<Result<Duration>>();
     let before = used()?;
     sleep(PERIOD);
     Ok(vec![(used()? - before).div_duration_f64(PERIOD) * 100.0])

@@ -343,7 +343,9 @@ mod tests {
             "[ok]: last (0 ms)",
             "!!! WARNING The following tests failed:",
         ];
-        lines.iter().for_each(|line| reading.line(line));
+        for line in lines {
+            reading.line(line);
+        }
         let shown: Vec<_> = reading
             .tests
             .iter()

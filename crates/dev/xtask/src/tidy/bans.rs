@@ -53,7 +53,8 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
         && !ENVIRONMENT_READERS.iter().any(|file| source.path.starts_with(file))
     {
         for word in ["env::var", "env::var_os", "env::vars", "env::vars_os"] {
-            ban("environment", word, "use a directive or an option", &|it| !source.in_tests(it));
+            let why = "use a directive or an option";
+            ban("environment", word, why, &|line| !source.in_tests(line));
         }
     }
     if source.path.starts_with("crates/server/node/src/") && !source.path.ends_with("/data.rs") {

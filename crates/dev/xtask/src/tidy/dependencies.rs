@@ -110,8 +110,8 @@ pub(crate) fn check() -> Result<Vec<Finding>> {
     let mut findings = Vec::new();
     for package in metadata.packages.iter().filter(|package| package.name != UNRESTRICTED_CRATE) {
         let dependencies = package.dependencies.iter();
-        let own =
-            dependencies.filter(|it| it.path.is_some() && it.kind != DependencyKind::Development);
+        let own = dependencies
+            .filter(|used| used.path.is_some() && used.kind != DependencyKind::Development);
         let own: Vec<&str> = own.map(|dependency| dependency.name.as_str()).collect();
         let manifest = &package.manifest_path;
         let path = manifest.strip_prefix(&metadata.workspace_root).unwrap_or(manifest).to_string();

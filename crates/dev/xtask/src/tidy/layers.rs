@@ -62,7 +62,7 @@ pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {
     }
     for layers in &CRATES {
         let files: Vec<&Source> =
-            sources.iter().filter(|it| it.path.starts_with(layers.src)).collect();
+            sources.iter().filter(|source| source.path.starts_with(layers.src)).collect();
         layers.check_calls(&files, findings);
         layers.check_fields(&files, findings);
     }
