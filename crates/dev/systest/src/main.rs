@@ -53,7 +53,9 @@ fn run(arguments: &Arguments) -> Result<()> {
     let tests = catalog::select(&arguments.names)?;
     let width = tests.iter().map(|test| test.name.len()).max().unwrap_or(0);
     if arguments.list || arguments.names.is_empty() {
-        tests.iter().for_each(|test| println!("{:<width$}  {}", test.name, test.what));
+        for test in &tests {
+            println!("{:<width$}  {}", test.name, test.what);
+        }
         return Ok(());
     }
     let ours = match &arguments.ours {

@@ -8,10 +8,10 @@ use super::Options;
 use super::ledger::{self, Ledger};
 use super::rng::Rng;
 use super::servers::server;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use testkit::{Program, Server, ServerOptions};
+use testkit::{Program, ServerOptions};
 
 /// The number of concurrent writers.
 const WRITERS: usize = 4;
@@ -44,14 +44,20 @@ struct Totals {
 /// Runs `--rounds` rounds.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let mut rng = Rng::new(options.seed);
-    let ledger = |writer| Ledger::new(format!("w{writer}"), rng.fork());
-    let mut ledgers: Vec<Ledger> = (0..WRITERS).map(ledger).collect();
+    let mut ledgers = Ledger::several(WRITERS, &mut rng);
     let (mut slow, mut totals) = (SLOW[0], Totals::default());
     let mut server = server_options(0, slow).try_start()?;
     for round in 1..=options.rounds {
         let seen = server.dir.log().len();
-        let busy = ((totals.rewrites + totals.saves) * 2 < round).then(|| (totals.rarer(), slow));
-        live(&mut server, &mut ledgers, &mut rng, busy)?;
+        ledger::write_and_kill(&mut ledgers, &mut server, |server| {
+            sleep(Duration::from_micros(rng.below(LIFE) as u64));
+            if (totals.rewrites + totals.saves) * 2 < round {
+                server.connect()?.ask(totals.rarer())?;
+                let time = REWRITE + slow.parse::<usize>()? * KEYS;
+                sleep(Duration::from_micros(rng.below(time) as u64));
+            }
+            Ok(())
+        })?;
         totals.note(&server.dir.log()[seen..]);
         slow = SLOW[rng.below(SLOW.len())];
         server.options = server_options(round, slow);
@@ -82,29 +88,6 @@ fn server_options(round: u32, slow: &str) -> ServerOptions {
     let [log, sync] = [["--appendonly", "yes"], ["--appendfsync", fsync]];
     let [size, slow] = [["--auto-aof-rewrite-min-size", "300kb"], ["--rdb-key-save-delay", slow]];
     server(Program::Holdfast).args(&[log, sync, size, slow].concat())
-}
-
-/// Writes to the server until it is killed. `busy` is a command to interrupt, with its delay per
-/// key.
-fn live(
-    server: &mut Server,
-    ledgers: &mut [Ledger],
-    rng: &mut Rng,
-    busy: Option<(&str, &str)>,
-) -> Result<()> {
-    let at = server.address();
-    let refused = ledger::write_all(ledgers, at, || {
-        sleep(Duration::from_micros(rng.below(LIFE) as u64));
-        if let Some((command, slow)) = busy {
-            server.connect()?.ask(command)?;
-            let time = REWRITE + slow.parse::<usize>()? * KEYS;
-            sleep(Duration::from_micros(rng.below(time) as u64));
-        }
-        server.process.kill();
-        Ok(())
-    })?;
-    ensure!(refused.is_none(), "a write was refused: {refused:?}");
-    Ok(())
 }
 
 impl Totals {

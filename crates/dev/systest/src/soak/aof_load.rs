@@ -5,12 +5,11 @@ use super::{Options, TIMEOUT, is_idle, ours, poll};
 use anyhow::{Result, ensure};
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
-use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::client::request;
 use testkit::connection::Connection;
-use testkit::measured::CommandLine;
+use testkit::measured::{CommandLine, median};
 use testkit::peers::cached_valkey;
 use testkit::{Program, Server, TestDir};
 
@@ -37,9 +36,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             ratios.push(theirs / took);
             println!("{what:>10} {took:>10.2} {theirs:>10.2} {:>8.2}", theirs / took);
         }
-        ratios.sort_by(f64::total_cmp);
-        if let Some(median) = ratios.get(ratios.len() / 2) {
-            println!("from {what}: {median:.2} times as fast");
+        if !ratios.is_empty() {
+            println!("from {what}: {:.2} times as fast", median(ratios));
         }
     }
     Ok(())
@@ -64,7 +62,9 @@ impl Directory {
     /// Starts a server on it, and waits until it serves.
     fn load(&self, program: &CommandLine, keys: u64) -> Result<(Server, f64)> {
         let began = Instant::now();
-        let server = start(program, &self.0.data())?;
+        let mut program = program.with("--appendonly yes --auto-aof-rewrite-percentage 0 --dir");
+        program.command.push(self.0.data().display().to_string());
+        let server = program.start()?;
         let mut client = Connection::open(server.port)?;
         while client.query("PING").is_err() {
             ensure!(began.elapsed() < TIMEOUT, "timed out loading the AOF");
@@ -84,14 +84,6 @@ impl Directory {
     }
 }
 
-fn start(program: &CommandLine, dir: &Path) -> Result<Server> {
-    let mut program = program.clone();
-    let dir = dir.to_string_lossy();
-    let more = ["--appendonly", "yes", "--auto-aof-rewrite-percentage", "0", "--dir", &dir];
-    program.command.extend(more.map(str::to_string));
-    program.start()
-}
-
 /// Half of them strings, and as many small hashes as lists, sets and sorted sets.
 fn command(n: u64) -> Vec<String> {
     let (name, kind) = match n % 8 {
@@ -105,8 +97,8 @@ fn command(n: u64) -> Vec<String> {
     match name {
         // Digits that do not repeat: as little as usual can be compressed.
         "SET" => words.push((0..2 + n % 12).map(|i| format!("{:016x}", mixed(n + i))).collect()),
-        "HSET" => (0..5).for_each(|i| words.extend([format!("field{i}"), format!("value{n}")])),
-        "ZADD" => (0..5).for_each(|i| words.extend([(n + i).to_string(), format!("member{i}")])),
+        "HSET" => words.extend((0..5).flat_map(|i| [format!("field{i}"), format!("value{n}")])),
+        "ZADD" => words.extend((0..5).flat_map(|i| [(n + i).to_string(), format!("member{i}")])),
         _ => words.extend((0..5).map(|i| format!("element{}", mixed(n + i) % 1_000_000))),
     }
     words

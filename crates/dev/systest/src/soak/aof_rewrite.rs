@@ -1,18 +1,15 @@
 //! Measures client latency and memory overhead during an AOF rewrite. Compares with Valkey if it is
 //! built.
 
-use super::{Options, TIMEOUT, is_idle, longest_pause, ours, poll};
+use super::{Options, StringWriter, is_idle, ours, poll, print_longest_pause};
 use anyhow::{Context, Result, ensure};
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::measured::CommandLine;
 use testkit::peers::cached_valkey;
-use testkit::{Program, Server, with_load};
+use testkit::{Program, Server};
 
 /// The maximum client latency, in microseconds.
 const LONGEST: u128 = 5000;
@@ -29,52 +26,28 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     println!("longest wait in µs:");
     println!("{:>10} {:>8} {:>10} {:>8} {:>14}", "", "at rest", "rewriting", "seconds", "memory");
     let mut missed = true;
-    for round in 0..options.rounds {
+    for _ in 0..options.rounds {
         for program in [Some(ours(options)), valkey.clone()].into_iter().flatten() {
-            let name = &program.name;
-            let Cost { at_rest, rewriting, took, growth } = measure(&program, options)?;
-            println!(
-                "{name:>10} {:>8} {:>10} {took:>8.1} {growth:>12} %",
-                at_rest.as_micros(),
-                rewriting.as_micros()
-            );
-            if name != "valkey" {
-                missed &= rewriting.as_micros() > LONGEST || growth > MOST;
-            }
+            missed &= !measure(&program, options)? || program.name == "valkey";
         }
-        let pause = longest_pause(Duration::from_secs(2)).as_micros();
-        println!(
-            "round {round}: a loop that does nothing was interrupted for up to {pause} just after"
-        );
+        print_longest_pause(Duration::from_secs(2))?;
     }
     ensure!(!missed, "over {LONGEST} µs or {MOST} % in every round");
     Ok(())
 }
 
-struct Cost {
-    at_rest: Duration,
-    rewriting: Duration,
-    took: f64,
-    growth: u64,
-}
-
-fn measure(program: &CommandLine, options: &Options) -> Result<Cost> {
+/// Prints a row, and returns whether the rewrite stayed within the limits.
+fn measure(program: &CommandLine, options: &Options) -> Result<bool> {
     let server = program.with("--appendonly yes --auto-aof-rewrite-percentage 0").start()?;
-    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port))?;
-    stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    for from in (0..options.keys).step_by(1000) {
-        write(&mut stream, from..options.keys.min(from + 1000), options.keys)?;
-    }
+    let mut writer = StringWriter::fill(server.port, options, VALUE)?;
     let mut asking = Connection::open(server.port)?;
-    let at_rest = under_writes(&mut stream, options, || {
+    let (at_rest, ()) = writer.during(TOGETHER, || {
         thread::sleep(Duration::from_secs(3));
         Ok(())
-    })?
-    .0;
+    })?;
     let before = resident(&server)?;
     let began = Instant::now();
-    let (rewriting, most) = under_writes(&mut stream, options, || {
+    let (rewriting, most) = writer.during(TOGETHER, || {
         let mut most = before;
         asking.query("BGREWRITEAOF")?;
         poll("the rewrite does not end", || {
@@ -87,39 +60,10 @@ fn measure(program: &CommandLine, options: &Options) -> Result<Cost> {
         Ok(most)
     })?;
     let growth = (most - before) * 100 / before;
-    Ok(Cost { at_rest, rewriting, took: began.elapsed().as_secs_f64(), growth })
-}
-
-/// Writes at the rate asked for as long as `work` takes: the longest wait for an answer.
-fn under_writes<T>(
-    stream: &mut TcpStream,
-    options: &Options,
-    work: impl FnOnce() -> Result<T>,
-) -> Result<(Duration, T)> {
-    let writer = |stop: &AtomicBool| {
-        let (began, mut written, mut longest) = (Instant::now(), 0, Duration::ZERO);
-        while !stop.load(Relaxed) {
-            let sent = Instant::now();
-            write(stream, written..written + TOGETHER, options.keys)?;
-            longest = longest.max(sent.elapsed());
-            written += TOGETHER;
-            let due = began + Duration::from_nanos(written * 1_000_000_000 / options.rate);
-            thread::sleep(due.saturating_duration_since(Instant::now()));
-        }
-        Ok(longest)
-    };
-    with_load(writer, work)
-}
-
-fn write(stream: &mut TcpStream, numbers: std::ops::Range<u64>, all: u64) -> Result<()> {
-    let (mut bytes, count) = (Vec::new(), numbers.end - numbers.start);
-    for n in numbers {
-        let key = n.wrapping_mul(7919) % all;
-        write!(bytes, "*3\r\n$3\r\nSET\r\n$12\r\nkey:{key:08}\r\n${VALUE}\r\n{n:0VALUE$}\r\n")?;
-    }
-    stream.write_all(&bytes)?;
-    stream.read_exact(&mut vec![0; count as usize * 5])?;
-    Ok(())
+    let [at_rest, rewriting] = [at_rest, rewriting].map(|paced| paced.longest.as_micros());
+    let (name, took) = (&program.name, began.elapsed().as_secs_f64());
+    println!("{name:>10} {at_rest:>8} {rewriting:>10} {took:>8.1} {growth:>12} %");
+    Ok(rewriting <= LONGEST && growth <= MOST)
 }
 
 /// The memory of a server and its forked children, in bytes, counting shared pages once.

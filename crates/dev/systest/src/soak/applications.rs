@@ -1,5 +1,5 @@
 //! Runs real applications on a standalone server and, if they support it, on a six-node cluster,
-//! while a primary is killed. `--programs redis` runs them on Debian's redis-server, to identify
+//! while a primary is killed. `--server redis` runs them on Debian's redis-server, to identify
 //! failures that are not specific to Holdfast.
 //!
 //! Each application in [`rows`] verifies its own work and prints metrics. Those in [`FAULTS`] must
@@ -11,7 +11,7 @@ mod rows;
 mod scripts;
 
 use super::Options;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use deployment::Deployment;
 use rows::{ALL, Application, FAULTS, NODE_PACKAGES, PYTHON_PACKAGES};
 use std::path::PathBuf;
@@ -63,11 +63,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             Err(error) => faults.push(format!("{}: {error:#}", scripts::NAME)),
         }
     }
-    faults.iter().for_each(|fault| println!("{fault}"));
-    let count = rows.len() + usize::from(compares);
-    ensure!(faults.is_empty(), "{} faults in {count} rows", faults.len());
-    println!("{count} rows, all passed");
-    Ok(())
+    super::report(&faults)
 }
 
 /// Each named combination of application and deployment, and whether that is a cluster.

@@ -12,7 +12,7 @@ use site::Site;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
-use testkit::{Process, TestDir, eventually, with_load};
+use testkit::{Process, TestDir, eventually, holdfast_command, run_checked, with_load};
 use workload::{Model, Workload, now};
 
 /// How old a write may be, in milliseconds, and still be missing in a restore of a calm period.
@@ -28,8 +28,7 @@ enum Event {
     KillTool(usize),
 }
 
-struct Bench<'b> {
-    options: &'b Options,
+struct Bench {
     dir: TestDir,
     sites: [Site; 2],
     tools: Vec<Process>,
@@ -43,8 +42,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let sites = [Site::start(3, "")?, Site::start(2, "standby yes")?];
     let (models, scratch) = ([Model::start()?, Model::start()?], Model::start()?);
     let workload = Workload::new(sites[0].proxies());
-    let mut bench =
-        Bench { options, dir: TestDir::new(), sites, tools: Vec::new(), models, scratch };
+    let mut bench = Bench { dir: TestDir::new(), sites, tools: Vec::new(), models, scratch };
     let work = || {
         bench.tools = vec![bench.start_tool(0)?, bench.start_tool(1)?];
         bench.tools[0].wait_for_log("Saved")?;
@@ -54,7 +52,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             let events = [Event::KillServer(which), Event::Reshard(which), Event::KillTool(which)];
             let event = events.get(kind / 2).copied().unwrap_or(Event::Calm);
             let logs =
-                |bench: &Bench<'_>| bench.tools.iter().map(Process::log_tail).collect::<Vec<_>>();
+                |bench: &Bench| bench.tools.iter().map(Process::log_tail).collect::<Vec<_>>();
             let played = bench.play(event, &workload, &mut rng);
             played.with_context(|| {
                 format!("round {round}, {event:?}\n{}", logs(&bench).join("\n\n"))
@@ -66,17 +64,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     with_load(|stop| workload.run(stop), work).map(drop)
 }
 
-impl Bench<'_> {
+impl Bench {
     fn command(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(&self.options.ours);
-        command.args(words).current_dir(self.dir.path(""));
+        let mut command = holdfast_command(words);
+        command.current_dir(self.dir.path(""));
         command
-    }
-
-    fn tool(&self, words: &[&str]) -> Result<()> {
-        let output = self.command(words).output()?;
-        ensure!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
-        Ok(())
     }
 
     fn start_tool(&self, which: usize) -> Result<Process> {
@@ -112,20 +104,18 @@ impl Bench<'_> {
         eventually("the mirror", || workload.check(&self.sites[1].counts()?, ended, u64::MAX))?;
         let _ = std::fs::remove_dir_all(self.dir.path("copy"));
         eventually("a backup", || {
-            self.tool(&["backup", "create", &self.sites[1].address(), "copy"])
+            run_checked(&mut self.command(&["backup", "create", &self.sites[1].address(), "copy"]))
         })?;
         self.restore(&["copy"])?;
         self.models[1].compare(&self.scratch.counts()?, &self.scratch).context("the mirror")?;
-        ensure!(
-            self.tools.iter().all(|it| it.is_running() && !it.log().contains("a gap")),
-            "a gap or an exit"
-        );
+        let is_healthy = |tool: &Process| tool.is_running() && !tool.log().contains("a gap");
+        ensure!(self.tools.iter().all(is_healthy), "a gap or an exit");
         Ok(())
     }
 
     fn restore(&self, words: &[&str]) -> Result<()> {
         let address = self.scratch.address();
         let words = [&["backup", "restore", "--replace", "--yes", words[0], &address], &words[1..]];
-        eventually("a restore", || self.tool(&words.concat()))
+        eventually("a restore", || run_checked(&mut self.command(&words.concat())))
     }
 }

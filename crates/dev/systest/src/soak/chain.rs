@@ -4,7 +4,7 @@
 use super::compare;
 use super::servers::{BACKLOG, FullSync, sync_obstacle};
 use super::writer::Writer;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use testkit::connection::Connection;
 use testkit::{Program, Relay, Server, try_wait_until};
 
@@ -196,12 +196,8 @@ impl Chain {
 
     /// Returns the primary.
     fn head(&self) -> Result<&Server> {
-        for server in [&self.top, &self.middle] {
-            if server.connect()?.info("role")? == "master" {
-                return Ok(server);
-            }
-        }
-        bail!("no server is the primary")
+        let mut servers = [&self.top, &self.middle].into_iter();
+        servers.find(|server| server.has_role("master")).context("no server is the primary")
     }
 
     fn syncs(&self) -> Result<[Syncs; 2]> {
@@ -217,10 +213,7 @@ impl Chain {
 
     fn are_linked(&self) -> Result<bool> {
         for server in [&self.top, &self.middle, &self.leaf] {
-            let mut connection = server.connect()?;
-            if connection.info("role")? != "master"
-                && connection.info("master_link_status")? != "up"
-            {
+            if server.connect()?.info("master_link_status")? == "down" {
                 return Ok(false);
             }
         }
@@ -235,9 +228,9 @@ impl Chain {
 
     /// Cuts the upper link for longer than the backlog lasts.
     fn outgrow(&mut self) -> Result<()> {
-        expect(&self.top, "CONFIG SET repl-backlog-size 16384", "OK")?;
+        self.top.query("CONFIG SET repl-backlog-size 16384")?;
         self.cut(&[Place::Upper])?;
-        expect(&self.top, &format!("CONFIG SET repl-backlog-size {BACKLOG}"), "OK")
+        self.top.query(&format!("CONFIG SET repl-backlog-size {BACKLOG}")).map(drop)
     }
 
     /// Breaks links, and restores them after a while.
@@ -245,18 +238,22 @@ impl Chain {
         let ends =
             [(Place::Upper, &self.upper, &self.middle), (Place::Lower, &self.lower, &self.leaf)];
         let cut: Vec<_> = ends.iter().filter(|(place, ..)| places.contains(place)).collect();
-        cut.iter().for_each(|(_, relay, _)| relay.cut());
+        for (_, relay, _) in &cut {
+            relay.cut();
+        }
         for (_, _, replica) in &cut {
             replica.try_wait_for_info("master_link_status", "down")?;
         }
         // Much more than the smallest backlog holds.
         (0..5).try_for_each(|_| self.writer.go_on())?;
-        cut.iter().for_each(|(_, relay, _)| relay.restore());
+        for (_, relay, _) in &cut {
+            relay.restore();
+        }
         Ok(())
     }
 
     fn restart_middle(&mut self) -> Result<()> {
-        shut_down(&mut self.middle)?;
+        self.middle.shut_down(&mut self.middle.connect()?, "SHUTDOWN SAVE")?;
         self.writer.go_on()?;
         let port = self.upper.port.to_string();
         restart(&mut self.middle, self.sync, &["--replicaof", "127.0.0.1", &port])?;
@@ -265,7 +262,7 @@ impl Chain {
     }
 
     fn restart_top(&mut self) -> Result<()> {
-        shut_down(&mut self.top)?;
+        self.top.shut_down(&mut self.top.connect()?, "SHUTDOWN SAVE")?;
         restart(&mut self.top, self.sync, &[])?;
         self.upper.redirect(self.top.port);
         self.aim(&self.top);
@@ -277,7 +274,7 @@ impl Chain {
     fn promote(&mut self) -> Result<()> {
         self.writer.rest();
         compare::check(self.top.port, &[self.middle.port, self.leaf.port])?;
-        expect(&self.middle, "REPLICAOF NO ONE", "OK")?;
+        self.middle.query("REPLICAOF NO ONE")?;
         self.aim(&self.middle);
         self.writer.go_on()?;
         follow(&self.top, self.lower.port)
@@ -286,7 +283,7 @@ impl Chain {
     /// Fails over manually from the middle server to the old primary; WAIT must then count it.
     fn hand_over(&mut self) -> Result<()> {
         let words = format!("FAILOVER TO 127.0.0.1 {} TIMEOUT 20000", self.top.port);
-        expect(&self.middle, &words, "OK")?;
+        self.middle.query(&words)?;
         self.middle.try_wait_for_info("master_failover_state", "no-failover")?;
         self.aim(&self.top);
         let mut connection: Connection = self.top.connect()?;
@@ -299,16 +296,12 @@ impl Chain {
     /// Promotes the middle server while the client still writes to the old primary, whose last
     /// writes diverge.
     fn split(&mut self) -> Result<()> {
-        expect(&self.middle, "REPLICAOF NO ONE", "OK")?;
+        self.middle.query("REPLICAOF NO ONE")?;
         self.writer.go_on()?;
         self.aim(&self.middle);
         self.writer.go_on()?;
         follow(&self.top, self.lower.port)
     }
-}
-
-fn shut_down(server: &mut Server) -> Result<()> {
-    server.shut_down(&mut server.connect()?, "SHUTDOWN SAVE")
 }
 
 /// Restarts a server with its data, on another port.
@@ -319,11 +312,5 @@ fn restart(server: &mut Server, sync: FullSync, arguments: &[&str]) -> Result<()
 }
 
 fn follow(replica: &Server, port: u16) -> Result<()> {
-    expect(replica, &format!("REPLICAOF 127.0.0.1 {port}"), "OK")
-}
-
-fn expect(server: &Server, line: &str, reply: &str) -> Result<()> {
-    let got = server.connect()?.ask(line)?;
-    ensure!(got == reply, "{} at {line}: {got}", server.options.program.name());
-    Ok(())
+    replica.query(&format!("REPLICAOF 127.0.0.1 {port}")).map(drop)
 }

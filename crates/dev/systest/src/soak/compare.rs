@@ -1,14 +1,15 @@
 //! Compares the datasets of servers: every key of every database, with type, value and expiry.
 
 use super::writer::{DATABASES, touches};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
+use testkit::client::show;
 use testkit::connection::{Address, Connection, text};
 use testkit::try_wait_until;
 use wire::value::Value;
 
-/// Type, value and expiry by database and key.
-type Content = BTreeMap<(u64, String), [String; 3]>;
+/// The type, value and expiry time by database and key.
+pub(super) type Content = BTreeMap<(u64, String), String>;
 
 /// Expires the short-lived keys, waits for equal replication offsets, and compares. Writes must be
 /// paused. Returns the number of keys.
@@ -21,24 +22,16 @@ pub(super) fn check(primary: u16, replicas: &[u16]) -> Result<usize> {
 /// Like [`check`], for datasets without short-lived keys.
 pub(super) fn settled(primary: Address, replicas: &[Address]) -> Result<usize> {
     level(primary, replicas)?;
-    let wanted = content(primary)?;
+    let wanted = content(&mut Connection::open(primary)?)?;
     for replica in replicas {
-        let got = content(*replica)?;
-        let missing = wanted.iter().find(|(key, value)| got.get(key) != Some(value));
-        let extra = got.iter().find(|(key, _)| !wanted.contains_key(key));
-        if let Some((key, value)) = missing {
-            let there = got.get(key);
-            bail!("{key:?} is {value:?} at the primary, {there:?} at its replica {replica:?}");
-        }
-        if let Some((key, value)) = extra {
-            bail!("{key:?} is {value:?} at the replica {replica:?} alone");
-        }
+        let found = content(&mut Connection::open(*replica)?)?;
+        check_equal(&wanted, &found).with_context(|| format!("the replica {replica:?}"))?;
     }
     Ok(wanted.len())
 }
 
 /// Waits until all servers have the same replication offset.
-pub(super) fn level(primary: Address, replicas: &[Address]) -> Result<()> {
+fn level(primary: Address, replicas: &[Address]) -> Result<()> {
     let offset = |at: Address| Connection::open(at)?.info("master_repl_offset");
     try_wait_until("all are at the same position", || {
         let at = offset(primary)?;
@@ -60,42 +53,66 @@ fn settle(primary: u16) -> Result<()> {
     Ok(())
 }
 
-fn content(at: Address) -> Result<Content> {
-    let mut connection = Connection::open(at)?;
+/// Reads all keys of a server.
+pub(super) fn content(connection: &mut Connection) -> Result<Content> {
     // Cluster replicas redirect reads without READONLY; other servers reject the command.
     connection.ask("READONLY")?;
     let mut content = Content::new();
+    // A cluster node may have only the first database.
     for db in 0..DATABASES {
-        connection.ask(&format!("SELECT {db}"))?;
-        let keys = keys(&mut connection)?;
-        let lines: Vec<String> = keys
-            .iter()
-            .flat_map(|key| ["TYPE", "GET", "PEXPIRETIME"].map(|name| format!("{name} {key}")))
-            .collect();
-        let replies = connection.pipeline(&lines)?;
-        for (key, facts) in keys.into_iter().zip(replies.chunks(3)) {
-            let facts = [text(&facts[0]), text(&facts[1]), text(&facts[2])];
-            content.insert((db, key), facts);
+        if connection.ask(&format!("SELECT {db}"))? != "OK" && db > 0 {
+            break;
+        }
+        let Value::Array(keys) = connection.call("KEYS *")? else { bail!("KEYS failed") };
+        let keys: Vec<String> = keys.iter().map(text).collect();
+        let kinds =
+            connection.pipeline(&Vec::from_iter(keys.iter().map(|key| format!("TYPE {key}"))))?;
+        let mut lines = Vec::new();
+        for (key, kind) in keys.iter().zip(&kinds) {
+            lines.extend(reads(&text(kind)).iter().map(|line| line.replace('#', key)));
+        }
+        let mut replies = connection.pipeline(&lines)?.into_iter();
+        for (key, kind) in keys.into_iter().zip(kinds.iter().map(text)) {
+            let replies = replies.by_ref().take(reads(&kind).len());
+            let value = describe(&kind, replies).with_context(|| format!("reading {key}"))?;
+            content.insert((db, key), value);
         }
     }
     Ok(content)
 }
 
-/// All keys of the selected database, by SCAN.
-fn keys(connection: &mut Connection) -> Result<Vec<String>> {
-    let (mut keys, mut cursor) = (Vec::new(), String::from("0"));
-    // A cursor that never ends is the server's fault.
-    for _ in 0..100_000 {
-        let reply = connection.pipeline(&[format!("SCAN {cursor} COUNT 1000")])?.pop();
-        let Some(Value::Array(parts)) = reply else { bail!("SCAN: {reply:?}") };
-        let [next, Value::Array(found)] = parts.as_slice() else { bail!("SCAN: {parts:?}") };
-        keys.extend(found.iter().map(text));
-        cursor = text(next);
-        if cursor == "0" {
-            keys.sort_unstable();
-            keys.dedup();
-            return Ok(keys);
+/// The commands that read a key of this type, which replaces `#`.
+fn reads(kind: &str) -> &'static [&'static str] {
+    match kind {
+        "list" => &["LRANGE # 0 -1", "PEXPIRETIME #"],
+        "set" => &["SMEMBERS #", "PEXPIRETIME #"],
+        "hash" => &["HGETALL #", "PEXPIRETIME #"],
+        "zset" => &["ZRANGE # 0 -1 WITHSCORES", "PEXPIRETIME #"],
+        "stream" => &["XRANGE # - +", "XPENDING # group", "XINFO GROUPS #", "PEXPIRETIME #"],
+        _ => &["GET #", "PEXPIRETIME #"],
+    }
+}
+
+/// Formats the replies of [`reads`]. The order of members and fields is unspecified.
+fn describe(kind: &str, replies: impl Iterator<Item = Value>) -> Result<String> {
+    let mut parts = Vec::new();
+    for reply in replies {
+        ensure!(!matches!(reply, Value::Error(_)), "{}", text(&reply));
+        if let (Value::Array(items), "set" | "hash") = (&reply, kind) {
+            let elements = items.chunks(if kind == "hash" { 2 } else { 1 });
+            parts.extend(elements.map(|element| show(&Value::Array(element.into()))));
+            parts.sort();
+        } else {
+            parts.push(show(&reply));
         }
     }
-    None.context("SCAN does not end")
+    Ok(format!("{kind} {}", parts.join(" ")))
+}
+
+/// Fails with the first difference.
+pub(super) fn check_equal(expected: &Content, found: &Content) -> Result<()> {
+    match expected.keys().chain(found.keys()).find(|key| expected.get(key) != found.get(key)) {
+        Some(key) => bail!("{key:?} is {:?}, not {:?}", found.get(key), expected.get(key)),
+        None => Ok(()),
+    }
 }

@@ -8,12 +8,12 @@ mod hosts;
 use super::Options;
 use super::rng::Rng;
 use crate::lan::Lan;
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use hosts::{Hosts, Shape};
 use rustix::process::Signal;
 use std::thread;
 use std::time::{Duration, Instant};
-use testkit::eventually;
+use testkit::{eventually, in_parallel};
 
 const KEYS: usize = 100_000;
 /// The limit for the time from the start of the last server to the first write.
@@ -42,14 +42,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let selected: Vec<_> = selected.map(|topology| (topology, rng.fork())).collect();
     ensure!(!selected.is_empty(), "there is no such topology");
     let rounds = options.rounds.div_ceil(selected.len() as u32);
-    thread::scope(|scope| {
-        let start = |((name, shapes), rng)| {
-            scope.spawn(move || run_topology(options, name, shapes, rounds, rng).context(name))
-        };
-        let threads: Vec<_> = selected.into_iter().map(start).collect();
-        let mut results = threads.into_iter().map(|thread| thread.join());
-        results.try_for_each(|result| result.map_err(|_| anyhow!("a thread panicked"))?)
-    })
+    let run =
+        |((name, shapes), rng)| run_topology(options, name, shapes, rounds, rng).context(name);
+    in_parallel(selected, run).map(drop)
 }
 
 fn run_topology(
@@ -59,7 +54,7 @@ fn run_topology(
     rounds: u32,
     mut rng: Rng,
 ) -> Result<()> {
-    let lan = Lan::of(&hosts::ALL).context("creating network namespaces")?;
+    let lan = Lan::of(&hosts::ALL)?;
     let mut hosts = Hosts::new(&lan, &options.ours, shapes[0])?;
     lan.inside(hosts::CLIENT, || {
         let keys = found(&mut hosts, name)?;
@@ -114,7 +109,7 @@ fn apply(event: Event, hosts: &mut Hosts<'_>, rng: &mut Rng) -> Result<()> {
             hosts.start(host)
         }
         Event::RollingRestart => (0..hosts::COUNT).try_for_each(|host| {
-            hosts.stop(|it| it == host, Signal::TERM)?;
+            hosts.stop(|other| other == host, Signal::TERM)?;
             hosts.renumber(host)?;
             hosts.start(host)?;
             hosts.wait_until_ready()

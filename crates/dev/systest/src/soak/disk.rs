@@ -86,21 +86,13 @@ impl Disk {
         Ok(fs::remove_file(self.seen().join("ballast"))?)
     }
 
-    /// The names of all files, also those in directories.
-    pub(super) fn names(&self) -> Result<Vec<String>> {
-        fn add(dir: &Path, names: &mut Vec<String>) -> Result<()> {
-            for entry in fs::read_dir(dir)? {
-                let entry = entry?;
-                match entry.file_type()?.is_dir() {
-                    true => add(&entry.path(), names)?,
-                    false => names.push(entry.file_name().to_string_lossy().into_owned()),
-                }
-            }
-            Ok(())
-        }
-        let mut names = Vec::new();
-        add(&self.seen(), &mut names)?;
-        Ok(names)
+    /// Whether the filesystem has a temporary file, in any directory.
+    pub(super) fn has_temporary_file(&self) -> Result<bool> {
+        let mut find = Command::new("find");
+        find.arg(self.seen()).args(["-name", "temp-*", "-o", "-name", "*.tmp"]);
+        let output = find.output()?;
+        // `find` also fails if a file is deleted while it runs.
+        Ok(!output.status.success() || !output.stdout.is_empty())
     }
 
     /// The path of the filesystem from outside the namespace.

@@ -7,7 +7,7 @@
 
 use super::Options;
 use super::disk::Disk;
-use super::ledger::{Ledger, settle_all, write_all};
+use super::ledger::{Ledger, settle_all, write_all, write_and_kill};
 use super::rng::Rng;
 use super::servers::server;
 use anyhow::{Context, Result, ensure};
@@ -82,20 +82,13 @@ impl Fixture {
 
     /// Clients write for a moment, and the server is killed.
     fn live(&mut self, ledgers: &mut [Ledger]) -> Result<()> {
-        let at = self.server.address();
-        let refused = write_all(ledgers, at, || {
+        write_and_kill(ledgers, &mut self.server, |_| {
             sleep(Duration::from_millis(50));
-            self.server.process.kill();
             Ok(())
         })?;
-        ensure!(refused.is_none(), "a write was refused: {refused:?}");
         self.server.try_restart()?;
-        settle_all(ledgers, at)
+        settle_all(ledgers, self.server.address())
     }
-}
-
-fn ledgers(rng: &mut Rng) -> Vec<Ledger> {
-    (0..3).map(|writer| Ledger::new(format!("w{writer}"), rng.fork())).collect()
 }
 
 fn fill_up(rng: &mut Rng) -> Result<()> {
@@ -106,7 +99,7 @@ fn fill_up(rng: &mut Rng) -> Result<()> {
 fn fill_up_with(fsync: &'static str, rng: &mut Rng) -> Result<()> {
     let directives = ["--appendonly", "yes", "--appendfsync", fsync];
     let mut fixture = Fixture::new(Program::Holdfast, &directives, Disk::small)?;
-    let (mut ledgers, at) = (ledgers(rng), fixture.server.address());
+    let (mut ledgers, at) = (Ledger::several(3, rng), fixture.server.address());
     fixture.live(&mut ledgers)?;
     // Writes until every client is rejected or disconnected.
     write_all(&mut ledgers, at, || Ok(()))?;
@@ -129,7 +122,7 @@ fn fill_up_with(fsync: &'static str, rng: &mut Rng) -> Result<()> {
 fn turn_read_only(rng: &mut Rng) -> Result<()> {
     let directives = ["--appendonly", "yes", "--appendfsync", "always"];
     let mut fixture = Fixture::new(Program::Holdfast, &directives, Disk::with_journal)?;
-    let (mut ledgers, at) = (ledgers(rng), fixture.server.address());
+    let (mut ledgers, at) = (Ledger::several(3, rng), fixture.server.address());
     write_all(&mut ledgers, at, || {
         sleep(Duration::from_millis(100));
         fixture.ask("CLIENT KILL TYPE normal")?;
@@ -158,21 +151,19 @@ fn turn_read_only(rng: &mut Rng) -> Result<()> {
 fn stall(rng: &mut Rng) -> Result<()> {
     let mut fixture =
         Fixture::new(Program::Holdfast, &["--appendonly", "yes"], Disk::with_journal)?;
-    let (mut ledgers, at) = (ledgers(rng), fixture.server.address());
-    let refused = write_all(&mut ledgers, at, || {
+    let (mut ledgers, at) = (Ledger::several(3, rng), fixture.server.address());
+    write_and_kill(&mut ledgers, &mut fixture.server, |server| {
         sleep(Duration::from_millis(50));
         fixture.disk.stall(|| {
             // By now all who write wait for it.
             sleep(Duration::from_millis(50));
-            let said = fixture.ask("EXISTS nothing")?;
+            let said = server.query("EXISTS nothing")?;
             ensure!(said == "0", "{said}");
             Ok(())
         })?;
         sleep(Duration::from_millis(50));
-        fixture.server.process.kill();
         Ok(())
     })?;
-    ensure!(refused.is_none(), "a write was refused: {refused:?}");
     fixture.server.try_restart()?;
     settle_all(&mut ledgers, at)
 }
@@ -193,9 +184,7 @@ fn save_on_a_full_disk(_: &mut Rng) -> Result<()> {
         }
         fixture.server.try_wait_for_info(failed, "err").with_context(|| format!("{begin:?}"))?;
         try_wait_until("nothing half-written is left", || {
-            let names = fixture.disk.names()?;
-            let left = |name: &String| name.starts_with("temp-") || name.ends_with(".tmp");
-            Ok(!names.iter().any(left))
+            Ok(!fixture.disk.has_temporary_file()?)
         })?;
         fixture.disk.empty()?;
     }

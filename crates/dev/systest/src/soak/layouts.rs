@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
-use testkit::{Writers, sentinel};
+use testkit::{Writers, in_parallel, sentinel};
 
 /// How long a fault lasts, and in which last part of it the client must have written.
 const FAULT: Duration = Duration::from_secs(20);
@@ -125,17 +125,12 @@ fn survive(only: &str) -> Result<()> {
     cases.retain(|(layout, fault)| format!("{} {}", layout.name, fault.name()).contains(only));
     ensure!(!cases.is_empty(), "there is no such row");
     println!("{:<21} {:<24} {:<9} {:>11} {:>5}", "layout", "fault", "survives", "no write", "lost");
-    let (next, wrong) = (AtomicUsize::new(0), AtomicUsize::new(0));
-    thread::scope(|scope| {
-        for _ in 0..AT_ONCE {
-            scope.spawn(|| {
-                while let Some((layout, fault)) = cases.get(next.fetch_add(1, Relaxed)) {
-                    wrong.fetch_add(usize::from(!shown(layout, *fault)), Relaxed);
-                }
-            });
-        }
-    });
-    let wrong = wrong.into_inner();
+    let next = AtomicUsize::new(0);
+    let wrong = in_parallel(0..AT_ONCE, |_| {
+        let share = std::iter::from_fn(|| cases.get(next.fetch_add(1, Relaxed)));
+        Ok(share.filter(|(layout, fault)| !shown(layout, *fault)).count())
+    })?;
+    let wrong: usize = wrong.iter().sum();
     ensure!(wrong == 0, "{wrong} rows are not as docs/guarantees.md says");
     Ok(())
 }

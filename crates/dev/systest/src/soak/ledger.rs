@@ -4,10 +4,10 @@
 //! acknowledged steps. Each step must be atomic.
 
 use super::rng::Rng;
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use std::collections::{BTreeMap, VecDeque};
-use std::thread::scope;
 use testkit::connection::{Address, Connection, text};
+use testkit::{Server, in_parallel, with_load};
 use wire::value::Value;
 
 /// The databases that are written to.
@@ -55,10 +55,13 @@ enum Act {
 }
 
 impl Ledger {
-    /// One whose keys begin with this name.
-    pub(super) fn new(name: String, rng: Rng) -> Self {
-        let (data, sent) = (Data::new(), VecDeque::new());
-        Ledger { name, rng, number: 0, data, sent, acknowledged: 0, unanswered: 0 }
+    /// So many clients, each with keys of its own.
+    pub(super) fn several(count: usize, rng: &mut Rng) -> Vec<Self> {
+        let ledger = |writer| {
+            let (name, data, sent) = (format!("w{writer}"), Data::new(), VecDeque::new());
+            Ledger { name, rng: rng.fork(), number: 0, data, sent, acknowledged: 0, unanswered: 0 }
+        };
+        (0..count).map(ledger).collect()
     }
 
     /// Writes until the connection closes or a write is rejected, and returns the error reply.
@@ -199,16 +202,25 @@ pub(super) fn write_all(
     at: Address,
     meanwhile: impl FnOnce() -> Result<()>,
 ) -> Result<Option<String>> {
-    scope(|scope| {
-        let writers: Vec<_> =
-            ledgers.iter_mut().map(|ledger| scope.spawn(move || ledger.write(at))).collect();
-        meanwhile()?;
-        let mut refused = None;
-        for writer in writers {
-            refused = refused.or(writer.join().map_err(|_| anyhow!("a writer failed"))??);
-        }
-        Ok(refused)
-    })
+    let write = |_: &_| in_parallel(ledgers, |ledger| ledger.write(at));
+    let (refusals, ()) = with_load(write, meanwhile)?;
+    Ok(refusals.into_iter().flatten().next())
+}
+
+/// Writes from all clients while an action runs, and then kills the server. No write may be
+/// rejected.
+pub(super) fn write_and_kill(
+    ledgers: &mut [Ledger],
+    server: &mut Server,
+    meanwhile: impl FnOnce(&Server) -> Result<()>,
+) -> Result<()> {
+    let refused = write_all(ledgers, server.address(), || {
+        let result = meanwhile(server);
+        server.process.kill();
+        result
+    })?;
+    ensure!(refused.is_none(), "a write was refused: {refused:?}");
+    Ok(())
 }
 
 /// Compares what a server has with what it must have.

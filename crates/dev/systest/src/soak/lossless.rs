@@ -15,12 +15,12 @@ mod faults;
 use super::Options;
 use super::rng::Rng;
 use crate::lan::Lan;
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use clients::Outcome;
 use deployment::{Deployment, HOSTS, Layout, TEST_HOST, Timing, Topology};
 use faults::Fault;
-use std::thread;
-use std::time::Duration;
+use testkit::in_parallel;
+use testkit::measured::median;
 
 /// The rounds of one deployment.
 struct Series {
@@ -42,15 +42,16 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut rng = Rng::new(options.seed);
     let [mut lossless, mut control] = [true, false].map(|mode| plan(options, mode, &mut rng));
     ensure!(!lossless.is_empty() || !control.is_empty(), "there is no such row");
-    let mut failures = run_concurrently(&mut lossless);
-    failures.extend(run_concurrently(&mut control));
-    for all in [&lossless, &control] {
+    let mut failures = Vec::new();
+    for all in [&mut lossless, &mut control] {
+        let errors = in_parallel(all.iter_mut(), |series| {
+            Ok(series.run().err().map(|error| format!("{}: {error:#}", series.layout.name())))
+        })?;
         print_table(all);
+        failures.extend(errors.into_iter().flatten());
         failures.extend(all.iter().flat_map(Series::violations));
     }
-    failures.iter().for_each(|failure| println!("{failure}"));
-    ensure!(failures.is_empty(), "{} checks failed", failures.len());
-    Ok(())
+    super::report(&failures)
 }
 
 /// A series for each topology that has selected rows. The control runs each row once.
@@ -80,25 +81,9 @@ fn plan(options: &Options, lossless: bool, rng: &mut Rng) -> Vec<Series> {
     all
 }
 
-/// Returns the errors of the series that could not be completed.
-fn run_concurrently(all: &mut [Series]) -> Vec<String> {
-    thread::scope(|scope| {
-        let mut threads = Vec::new();
-        for series in all {
-            threads.push((series.layout.name(), scope.spawn(move || series.run())));
-        }
-        let mut errors = Vec::new();
-        for (name, thread) in threads {
-            let result = thread.join().unwrap_or_else(|_| Err(anyhow!("the thread panicked")));
-            errors.extend(result.err().map(|error| format!("{name}: {error:#}")));
-        }
-        errors
-    })
-}
-
 impl Series {
     fn run(&mut self) -> Result<()> {
-        let lan = Lan::of(&HOSTS).context("creating network namespaces")?;
+        let lan = Lan::of(&HOSTS)?;
         let mut deployment = Deployment::start(&lan, self.layout)?;
         lan.inside(TEST_HOST, || {
             let result = deployment.form().and_then(|()| self.run_rounds(&mut deployment));
@@ -150,10 +135,9 @@ fn cells(outcomes: &[Outcome]) -> String {
     let sum = |of: fn(&Outcome) -> usize| outcomes.iter().map(of).sum::<usize>();
     let (writes, lost) = (sum(|round| round.writes), sum(|round| round.lost));
     let (read, stale) = (sum(|round| round.read_then_lost), sum(|round| round.stale_reads));
-    let mut outages: Vec<Duration> = outcomes.iter().map(|round| round.outage).collect();
-    outages.sort();
-    let rounds = outages.len();
-    let [median, max] = [rounds / 2, rounds - 1].map(|index| outages[index].as_secs_f64());
+    let outages = outcomes.iter().map(|round| round.outage.as_secs_f64());
+    let (rounds, median, max) =
+        (outages.len(), median(outages.clone()), outages.fold(0.0, f64::max));
     let counts = format!("{rounds:>6}  {writes:>6}  {lost:>5}  {read:>15}  {stale:>11}");
     format!("{counts}  {median:>11.3} s  {max:>8.3} s")
 }

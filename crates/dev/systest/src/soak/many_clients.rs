@@ -1,36 +1,31 @@
 //! Measures the longest event-loop iteration while many clients connect, are listed and disconnect.
 
-use super::{Options, TIMEOUT, longest, longest_pause, ours, poll};
+use super::{Options, connect, longest_during, ours, poll, print_longest_pause};
 use anyhow::{Result, bail, ensure};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
-use std::thread;
+use std::net::TcpStream;
 use std::time::Duration;
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
 
 /// The maximum duration of an event-loop iteration, in microseconds.
 const LONGEST: u64 = 5000;
-/// Process statistics are updated ten times a second.
-const REPORTED: Duration = Duration::from_millis(250);
 
 /// Measures each operation on a new server in each round. The minimum counts, since delays caused
 /// by the server recur in every round and host noise does not.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let mut least: Vec<(&str, u64)> = Vec::new();
-    for _ in 0..options.rounds {
-        let metrics = round(options)?;
-        if least.is_empty() {
-            least = metrics;
-        } else {
-            least.iter_mut().zip(metrics).for_each(|(least, (_, new))| least.1 = least.1.min(new));
+    let mut least = round(options)?;
+    for _ in 1..options.rounds {
+        for ((_, least), (_, longest)) in least.iter_mut().zip(round(options)?) {
+            *least = longest.min(*least);
         }
     }
     println!("{} clients, longest iteration in microseconds (target: {LONGEST}):", options.clients);
-    least.iter().for_each(|(what, longest)| println!("{what:<20} {longest:>6}"));
-    let pause = longest_pause(Duration::from_secs(5)).as_micros();
-    println!("a loop that does nothing was interrupted for up to {pause} just after");
+    for (what, longest) in &least {
+        println!("{what:<20} {longest:>6}");
+    }
+    print_longest_pause(Duration::from_secs(5))?;
     if let Some((what, _)) = least.iter().find(|(_, longest)| *longest > LONGEST) {
         bail!("the longest event-loop iteration of '{what}' exceeds the target");
     }
@@ -43,36 +38,21 @@ fn round(options: &Options) -> Result<Vec<(&'static str, u64)>> {
     let program = ours(options).with(&format!("--maxclients {most} --tcp-backlog 4096"));
     let server = on_server_core(|| program.start())?;
     let mut asking = Connection::open(server.port)?;
-    let mut metrics = Vec::new();
-
-    begin(&mut asking)?;
-    let mut crowd: Vec<TcpStream> = Vec::with_capacity(options.clients);
-    for _ in 0..options.clients {
-        crowd.push(TcpStream::connect((Ipv4Addr::LOCALHOST, server.port))?);
-    }
-    wait_for(&mut asking, options.clients + 1)?;
-    metrics.push(("connecting", end(&mut asking)?));
+    let mut crowd = Vec::new();
+    let connecting = longest_during(&mut asking, |asking| {
+        crowd = (0..options.clients).map(|_| connect(server.port)).collect::<Result<_>>()?;
+        wait_for(asking, options.clients + 1)
+    })?;
+    let mut metrics = vec![("connecting", connecting)];
     for what in ["CONFIG GET *", "INFO everything", "CLIENT LIST"] {
-        begin(&mut asking)?;
-        answered(&mut crowd[0], what)?;
-        metrics.push((what, end(&mut asking)?));
+        metrics.push((what, longest_during(&mut asking, |_| answered(&mut crowd[0], what))?));
     }
-    begin(&mut asking)?;
-    drop(crowd);
-    wait_for(&mut asking, 1)?;
-    metrics.push(("closing", end(&mut asking)?));
+    let closing = longest_during(&mut asking, |asking| {
+        drop(crowd);
+        wait_for(asking, 1)
+    })?;
+    metrics.push(("closing", closing));
     Ok(metrics)
-}
-
-fn begin(asking: &mut Connection) -> Result<()> {
-    thread::sleep(REPORTED);
-    asking.query("CONFIG RESETSTAT")?;
-    Ok(())
-}
-
-fn end(asking: &mut Connection) -> Result<u64> {
-    thread::sleep(REPORTED);
-    longest(asking)
 }
 
 /// Waits until there are so many clients.
@@ -85,7 +65,6 @@ fn wait_for(asking: &mut Connection, count: usize) -> Result<()> {
 /// Sends a command and waits until it is answered, whatever it is answered.
 fn answered(stream: &mut TcpStream, command: &str) -> Result<()> {
     const END: &[u8] = b"+PONG\r\n";
-    stream.set_read_timeout(Some(TIMEOUT))?;
     write!(stream, "{command}\r\nPING\r\n")?;
     let (mut tail, mut bytes) = (Vec::new(), vec![0; 1 << 20]);
     while !tail.ends_with(END) {

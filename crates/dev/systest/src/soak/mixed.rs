@@ -5,61 +5,132 @@
 //! limit, if acknowledged writes were lost (except the last writes of a Redis or Valkey process
 //! that died or hung), or if the cluster does not converge with replicas equal to their primaries.
 
-pub(crate) mod atomic_migration;
 pub(super) mod cluster;
-pub(crate) mod cluster_fix;
 mod counters;
-mod failovers;
-pub(crate) mod migration_kill;
+mod faults;
+pub(crate) mod migration;
 mod replace;
-mod rows;
 mod security;
 
 use super::Options;
 use super::servers::FullSync;
 use anyhow::{Result, ensure};
-use rows::Row;
+use cluster::Settings;
+use faults::Fault;
 use testkit::{CheckReport, Program};
+
+/// `cluster-node-timeout` as it is by default, and a short one, in milliseconds.
+const USUAL: u16 = 15_000;
+const SHORT: u16 = 2000;
+/// The maximum outage in a mixed cluster after a process exits, if another Holdfast node confirms
+/// the failure, and during a manual failover or a migration.
+const QUICK: f64 = 1.0;
+/// The maximum outage after a hang: detection, election, and a margin for a busy machine.
+const SLOW: f64 = Settings::DEFAULT.node_timeout as f64 / 1000.0 + 3.0;
+
+/// A cluster, and what happens to it.
+struct Row {
+    name: String,
+    /// A slot may be unserved for so many seconds.
+    within: f64,
+    fault: Fault,
+    settings: Settings,
+    primaries: Vec<Program>,
+    /// The replicas of the first primaries.
+    replicas: Vec<Program>,
+}
 
 /// Clusters of Holdfast nodes alone.
 pub(crate) fn failovers(options: &Options) -> Result<()> {
-    let mode = failovers::Mode { tls: options.tls, lossless: options.lossless };
-    let rows = (0..options.rounds).flat_map(|_| failovers::rows(mode)).collect();
-    run(options, FullSync::Diskless, rows)
+    let Options { tls, lossless, .. } = *options;
+    // In lossless mode, the successor of a hung primary also waits for its read lease to expire.
+    let (after_kill, after_hang) = if lossless { (0.3, 4.0) } else { (1.0, 3.0) };
+    let mut cases = vec![
+        ("kill -9", after_kill, Fault::Kill(1), USUAL, 3),
+        ("kill -9, back without data after 100 ms", 1.0, Fault::Restart, USUAL, 3),
+        ("SIGSTOP, then SIGCONT", after_hang, Fault::Hang, SHORT, 3),
+        ("host cut off in network namespaces", 3.5, Fault::Partition, SHORT, 3),
+        ("4 of 10 primaries killed at once", 3.0, Fault::Kill(4), USUAL, 10),
+        ("50 handovers, slowest write", 0.05, Fault::ManyHandovers, USUAL, 3),
+    ];
+    // The partition measures how long an isolated primary acknowledges writes. A lossless one does
+    // not, as durability/lossless checks.
+    cases.retain(|(_, _, fault, ..)| !lossless || *fault != Fault::Partition);
+    let mut rows = Vec::new();
+    for (title, within, fault, node_timeout, shards) in cases.repeat(options.rounds as usize) {
+        let name = format!("{title} ({} s)", node_timeout / 1000);
+        let settings = Settings { node_timeout, tls, lossless, ..Settings::DEFAULT };
+        let nodes = vec![Program::Holdfast; shards];
+        rows.push(Row { name, within, fault, settings, primaries: nodes.clone(), replicas: nodes });
+    }
+    run(options, rows)
 }
 
 /// Clusters with Redis nodes, and clusters with Valkey nodes.
 pub(crate) fn with_peers(options: &Options) -> Result<()> {
-    let rows = [Program::Redis, Program::Valkey].into_iter().flat_map(rows::of).collect();
-    run(options, FullSync::for_interop(options)?, rows)
+    use Fault::{Handover, Hang, Kill, MoveSlots, Replace};
+    let settings = Settings { sync: FullSync::for_interop(options)?, ..Settings::DEFAULT };
+    let (ours, mut rows) = (Program::Holdfast, Vec::new());
+    for peer in [Program::Redis, Program::Valkey] {
+        let (peer_first, ours_first) = ([peer, ours, peer], [ours, peer, ours]);
+        let (all_peers, all_ours, one_ours) = ([peer; 3], [ours; 3], [ours, peer, peer]);
+        let cases: [(_, _, _, _, &[Program]); _] = [
+            ("ours replaces a killed PEER", QUICK, Kill(1), peer_first, &[ours]),
+            ("ours replaces a killed PEER, all others PEER", SLOW, Kill(1), all_peers, &[ours]),
+            ("ours replaces a hung PEER", SLOW, Hang, peer_first, &[ours]),
+            ("PEER replaces a killed one of ours", SLOW, Kill(1), ours_first, &[peer]),
+            ("PEER replaces the only one of ours, killed", SLOW, Kill(1), one_ours, &[peer]),
+            ("PEER replaces a hung one of ours", SLOW, Hang, ours_first, &[peer]),
+            ("PEER hands over to ours", QUICK, Handover, peer_first, &[ours]),
+            ("ours hands over to PEER", QUICK, Handover, ours_first, &[peer]),
+            ("slots go from PEER to ours", QUICK, MoveSlots, peer_first, &[ours, peer]),
+            ("slots go from ours to PEER", QUICK, MoveSlots, ours_first, &[peer, ours]),
+            ("a cluster of PEER becomes ours", QUICK, Replace(ours), all_peers, &all_peers),
+            ("a cluster of ours becomes PEER", QUICK, Replace(peer), all_ours, &all_ours),
+        ];
+        for (title, within, fault, primaries, replicas) in cases {
+            let name = title.replace("PEER", peer.name());
+            let (primaries, replicas) = (primaries.into(), replicas.into());
+            rows.push(Row { name, within, fault, settings, primaries, replicas });
+        }
+    }
+    run(options, rows)
 }
 
 /// Runs the rows that the options select.
-fn run(options: &Options, sync: FullSync, rows: Vec<Row>) -> Result<()> {
-    let wanted: Vec<Row> =
-        rows.into_iter().filter(|row| row.name().contains(&options.only)).collect();
-    ensure!(!wanted.is_empty(), "there is no such row");
-    let width = wanted.iter().map(|row| row.name().len()).max().unwrap_or(0);
+fn run(options: &Options, mut rows: Vec<Row>) -> Result<()> {
+    rows.retain(|row| row.name.contains(&options.only));
+    ensure!(!rows.is_empty(), "there is no such row");
+    let width = rows.iter().map(|row| row.name.len()).max().unwrap_or(0);
     println!("{:<width$}  back within  at most  lost  no ack  errors  writes", "row");
-    let mut faults = Vec::new();
-    for row in &wanted {
-        let played = (row.run)(sync);
-        match &played {
-            Ok(metrics) => println!("{:<width$}  {}", row.name(), cells(metrics, row.within)),
-            Err(_) => println!("{:<width$}  failed", row.name()),
-        }
-        let fault = played.and_then(|metrics| row.judge(&metrics)).err();
-        faults.extend(fault.map(|fault| format!("{}: {fault:#}", row.name())));
+    let mut failures = Vec::new();
+    for row in &rows {
+        let (name, within) = (&row.name, row.within);
+        let result = faults::play(row).inspect_err(|_| println!("{name:<width$}  failed"));
+        let result = result.and_then(|report| {
+            let CheckReport { gap, lost, unacknowledged, errors, writes, .. } = report;
+            let counts = format!("{lost:>4}  {unacknowledged:>6}  {errors:>6}  {writes:>6}");
+            println!("{name:<width$}  {gap:>9.3} s  {within:>5.1} s  {counts}");
+            ensure!(lost <= row.may_lose(), "{lost} acknowledged writes are lost");
+            ensure!(gap <= within, "slots went unserved for {gap} s");
+            Ok(())
+        });
+        failures.extend(result.err().map(|error| format!("{name}: {error:#}")));
     }
-    faults.iter().for_each(|fault| println!("{fault}"));
-    ensure!(faults.is_empty(), "{} of {} rows failed", faults.len(), wanted.len());
-    println!("{} rows, all passed", wanted.len());
-    Ok(())
+    super::report(&failures)
 }
 
-fn cells(metrics: &CheckReport, within: f64) -> String {
-    let CheckReport { gap, lost, unacknowledged, errors, writes, .. } = metrics;
-    format!(
-        "{gap:>9.3} s  {within:>5.1} s  {lost:>4}  {unacknowledged:>6}  {errors:>6}  {writes:>6}"
-    )
+impl Row {
+    /// How many acknowledged writes may be lost.
+    fn may_lose(&self) -> u64 {
+        match self.fault {
+            _ if self.primaries[0] == Program::Holdfast => 0,
+            // Redis and Valkey reply to clients before they write to replicas, so a kill may lose
+            // the last write of each client.
+            Fault::Kill(_) => 4,
+            // When they resume after a pause, they accept writes until they learn of the failover.
+            Fault::Hang => 50,
+            _ => 0,
+        }
+    }
 }

@@ -5,6 +5,7 @@
 use super::Options;
 use super::servers::server;
 use anyhow::{Context, Result, ensure};
+use rustix::process::Signal;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -54,11 +55,10 @@ fn keeps_what_it_has(primary: &mut Server, replica: &Server, count: u64) -> Resu
         "the replica has all",
         || Ok(self::count(replica).filter(|theirs| *theirs >= count)),
     )?;
-    replica.process.signal(rustix::process::Signal::STOP);
-    primary.process.kill();
+    replica.process.signal(Signal::STOP);
     primary.try_restart()?;
     try_until("it serves", || Ok(self::count(primary)))?;
-    replica.process.signal(rustix::process::Signal::CONT);
+    replica.process.signal(Signal::CONT);
     let end = Instant::now() + STEADFAST;
     let mut connection = primary.connect()?;
     let lines: Vec<String> =
@@ -69,10 +69,6 @@ fn keeps_what_it_has(primary: &mut Server, replica: &Server, count: u64) -> Resu
     let kept = self::count(replica).unwrap_or(0);
     ensure!(kept >= count, "the replica has {kept} of {count} left");
     // An operator has the replica take over, and the other follow it for a moment.
-    follow_back(primary, replica)
-}
-
-fn follow_back(primary: &Server, replica: &Server) -> Result<()> {
     replica.connect()?.ask("REPLICAOF NO ONE")?;
     follow(primary, replica)?;
     primary.connect()?.ask("REPLICAOF NO ONE")?;

@@ -1,11 +1,11 @@
 //! Many proxy clients share fifty server connections, and each gets its own replies. A client that
 //! does not read its replies slows only itself.
 
-use super::Options;
 use super::many_clients::raise_open_files;
+use super::{Options, connect};
 use anyhow::{Context, Result, bail, ensure};
 use std::io::{ErrorKind, Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 use testkit::client::requests;
 use testkit::{Program, Server, TIMEOUT, TestDir, holdfast_command};
@@ -27,7 +27,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let servers = [(); SERVERS]
         .map(|()| Server::listening(Program::Holdfast, TestDir::new(), &["--save", ""]));
     let proxy = proxy(&servers, options.clients + 10);
-    let clients = (0..options.clients).map(|_| connect(&proxy)).collect::<Result<_>>()?;
+    let clients = (0..options.clients).map(|_| connect(proxy.port)).collect::<Result<_>>()?;
     let mut crowd = Clients { clients, rounds: 0 };
     let alone = crowd.quickest(options.rounds)?;
     let before = proxy.resident();
@@ -93,7 +93,7 @@ impl Clients {
 /// Requests a large value until the proxy stops reading. Returns the client and the request count.
 fn flood(proxy: &Server, resident: u64) -> Result<(TcpStream, usize)> {
     ensure!(proxy.client().call(&["SET", "large", &"v".repeat(LARGE)]) == "+OK");
-    let mut client = connect(proxy)?;
+    let mut client = connect(proxy.port)?;
     client.set_write_timeout(Some(Duration::from_secs(2)))?;
     let hundred = requests(["GET large"; 100]);
     for sent in 0..FLOOD / hundred.len() {
@@ -112,12 +112,6 @@ fn expect(client: &mut TcpStream, replies: &str) -> Result<()> {
     client.read_exact(&mut got)?;
     ensure!(got == replies.as_bytes(), "got {:.200}", got.escape_ascii().to_string());
     Ok(())
-}
-
-fn connect(proxy: &Server) -> Result<TcpStream> {
-    let client = TcpStream::connect((Ipv4Addr::LOCALHOST, proxy.port))?;
-    client.set_read_timeout(Some(TIMEOUT))?;
-    Ok(client)
 }
 
 fn proxy(servers: &[Server], clients: usize) -> Server {

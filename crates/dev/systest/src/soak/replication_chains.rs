@@ -20,7 +20,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let cells = cells.iter().zip(&widths).map(|(cell, width)| format!("  {cell:<width$}"));
         println!("{name:<26}{}", cells.collect::<String>().trim_end());
     };
-    let (mut rows, mut faults, mut skipped) = (0, Vec::new(), Vec::new());
+    let (mut rows, mut faults) = (0, Vec::new());
     println!("full+partial syncs given by the first, and by the second");
     print("first>second>third", &names());
     print("expected", &expectations());
@@ -31,7 +31,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
         let reason = programs.windows(2).find_map(|pair| sync_obstacle(pair[0], pair[1]));
         if let Some(reason) = reason {
-            skipped.push(format!("{name}: skipped, {reason}"));
+            println!("{name:<26}  skipped: {reason}");
             continue;
         }
         let (cells, wrong) = play(sync, programs);
@@ -39,11 +39,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         rows += 1;
         faults.extend(wrong.into_iter().map(|fault| format!("{name}: {fault}")));
     }
-    skipped.iter().chain(&faults).for_each(|line| println!("{line}"));
     ensure!(rows != 0, "there is no such chain");
-    ensure!(faults.is_empty(), "{} differences", faults.len());
-    println!("{rows} chains, all as expected");
-    Ok(())
+    super::report(&faults)
 }
 
 fn chains() -> impl Iterator<Item = [Program; 3]> {

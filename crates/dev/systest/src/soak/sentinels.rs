@@ -13,6 +13,7 @@ use group::Group;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
+use testkit::measured::median;
 use testkit::{Program, Writers, sentinel};
 
 /// The programs under test, and their names in the table.
@@ -53,47 +54,15 @@ impl Fault {
         }
     }
 
-    /// The maximum write outage in seconds, and the maximum number of lost writes.
-    fn target(self, lossless: bool) -> (f64, Option<usize>) {
+    /// The maximum write outage in seconds, and whether writes may be lost.
+    fn target(self, lossless: bool) -> (f64, bool) {
         match self {
-            Fault::Kill if lossless => (0.3, Some(0)),
-            Fault::Stop if lossless => (1.6, Some(0)),
-            Fault::Kill => (1.0, None),
-            Fault::Stop => (3.6, None),
-            Fault::HandOver => (0.3, Some(0)),
+            Fault::Kill if lossless => (0.3, false),
+            Fault::Stop if lossless => (1.6, false),
+            Fault::Kill => (1.0, true),
+            Fault::Stop => (3.6, true),
+            Fault::HandOver => (0.3, false),
         }
-    }
-}
-
-/// What clients met in all rounds of a fault.
-struct Metrics {
-    /// The longest time without a write in each round, in seconds; the shortest first.
-    gaps: Vec<f64>,
-    lost: usize,
-}
-
-impl Metrics {
-    fn median(&self) -> f64 {
-        let count = self.gaps.len();
-        (self.gaps[(count - 1) / 2] + self.gaps[count / 2]) / 2.0
-    }
-
-    fn worst(&self) -> f64 {
-        self.gaps.last().copied().unwrap_or_default()
-    }
-
-    fn cells(&self) -> String {
-        format!("  {:>7.3} s{:>7.3} s{:>7}", self.median(), self.worst(), self.lost)
-    }
-
-    /// What is over the target, if anything is.
-    fn miss(&self, fault: Fault, lossless: bool) -> Option<String> {
-        let (longest, most) = fault.target(lossless);
-        let slow = self.worst() > longest;
-        let lossy = most.is_some_and(|most| self.lost > most);
-        let lost = most.map_or(String::new(), |most| format!(", and {most} lost"));
-        let name = fault.name();
-        (slow || lossy).then(|| format!("{name}: the target is {longest} s at most{lost}"))
     }
 }
 
@@ -113,29 +82,31 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let mut row = format!("{:<17}{rounds:>7}", fault.name());
         for (program, _) in PROGRAMS {
             let lossless = options.lossless && program == Program::Holdfast;
-            let metrics = play(program, lossless, fault, rounds)
+            let (gaps, lost) = play(program, lossless, fault, rounds)
                 .with_context(|| format!("{} under {}", fault.name(), program.name()))?;
-            row += &metrics.cells();
-            misses.extend(metrics.miss(fault, lossless).filter(|_| program == Program::Holdfast));
+            let worst = gaps.iter().copied().fold(0.0, f64::max);
+            row += &format!("  {:>7.3} s{worst:>7.3} s{lost:>7}", median(gaps));
+            let (longest, may_lose) = fault.target(lossless);
+            if program == Program::Holdfast && (worst > longest || lost > 0 && !may_lose) {
+                let losses = if may_lose { "" } else { ", and no lost write" };
+                misses.push(format!("{}: the target is {longest} s at most{losses}", fault.name()));
+            }
         }
         println!("{row}");
     }
-    misses.iter().for_each(|miss| println!("{miss}"));
-    ensure!(misses.is_empty(), "{} targets are missed", misses.len());
-    Ok(())
+    super::report(&misses)
 }
 
-/// One fault, again and again, on a group of its own.
-fn play(program: Program, lossless: bool, fault: Fault, rounds: u32) -> Result<Metrics> {
+/// Repeats a fault on a new group. Returns each round's outage in seconds, and the lost writes.
+fn play(program: Program, lossless: bool, fault: Fault, rounds: u32) -> Result<(Vec<f64>, usize)> {
     let mut group = Group::start(program, lossless)?;
-    let mut metrics = Metrics { gaps: Vec::new(), lost: 0 };
+    let (mut gaps, mut total_lost) = (Vec::new(), 0);
     for round in 1..=rounds {
         let (gap, lost) = once(&mut group, fault).with_context(|| format!("round {round}"))?;
-        metrics.gaps.push(gap.as_secs_f64());
-        metrics.lost += lost;
+        gaps.push(gap.as_secs_f64());
+        total_lost += lost;
     }
-    metrics.gaps.sort_by(f64::total_cmp);
-    Ok(metrics)
+    Ok((gaps, total_lost))
 }
 
 /// The longest time without a write, and how many were lost.

@@ -2,10 +2,9 @@
 //! backup whose storage stalls. The server has queued the whole snapshot by then, and must deliver
 //! it unless `repl-timeout` passes.
 
-use super::{Options, TIMEOUT};
+use super::{Options, connect};
 use anyhow::{Context, Result, ensure};
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
 use std::thread;
 use std::time::Duration;
 use testkit::Server;
@@ -21,8 +20,7 @@ pub(crate) fn run(_: &Options) -> Result<()> {
     let server = Server::with(&["--rdbcompression", "no", "--repl-diskless-sync-delay", "0"]);
     server.connect()?.query("CONFIG SET repl-timeout 120")?;
     server.connect()?.query(&format!("SETRANGE big {} x", VALUE_SIZE - 1))?;
-    let mut reader = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port))?;
-    reader.set_read_timeout(Some(TIMEOUT))?;
+    let mut reader = connect(server.port)?;
     // SYNC is refused while a reply is pending.
     reader.write_all(b"REPLCONF capa eof rdb-only 1\r\n")?;
     reader.read_exact(&mut [0; b"+OK\r\n".len()])?;

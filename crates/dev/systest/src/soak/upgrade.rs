@@ -8,9 +8,9 @@ mod dataset;
 mod deployment;
 mod release;
 
+use super::compare::{Content, check_equal};
 use crate::options::Options;
 use anyhow::{Context, Result, ensure};
-use dataset::Content;
 use deployment::{Deployment, Kind};
 use std::path::Path;
 use std::process::Command;
@@ -23,7 +23,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             options,
         );
     }
-    release::COMMITS.into_iter().try_for_each(|it| run_from(&release::build(it)?, options))
+    release::COMMITS.into_iter().try_for_each(|commit| run_from(&release::build(commit)?, options))
 }
 
 fn run_from(old: &Path, options: &Options) -> Result<()> {
@@ -34,7 +34,7 @@ fn run_from(old: &Path, options: &Options) -> Result<()> {
     );
     let has_lossless = Command::new(old).args(["lossless", "--help"]).output()?.status.success();
     let modes = [false, true].into_iter().filter(|lossless| has_lossless || !lossless);
-    for (lossless, kind) in modes.flat_map(|it| [(it, Kind::Cluster), (it, Kind::Sentinel)]) {
+    for (lossless, kind) in modes.flat_map(|mode| [(mode, Kind::Cluster), (mode, Kind::Sentinel)]) {
         let name = format!("{}{}", kind.name(), if lossless { ", lossless" } else { "" });
         if !name.contains(&options.only) {
             continue;
@@ -74,7 +74,7 @@ fn roll(deployment: &mut Deployment, executable: &Path, before: &Content) -> Res
 
     let report = check.stop()?;
     ensure!(report.is_success && report.lost == 0, "holdfast check: {report:?}");
-    dataset::compare(before, &dataset::read(deployment)?)?;
+    check_equal(before, &dataset::read(deployment)?)?;
     let CheckReport { writes, lost, errors, gap: outage, .. } = report;
     let keys = before.len();
     Ok(format!(

@@ -1,8 +1,8 @@
 //! The standalone server or cluster that an application uses. Its first primary is killed.
 
-use super::super::mixed::cluster::Cluster;
+use super::super::mixed::cluster::{Cluster, Settings};
 use super::super::servers::server;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use testkit::{Program, Server};
 
 /// Enables AOF on a standalone server: most applications need their data after a kill.
@@ -11,19 +11,16 @@ const KEPT: [&str; 2] = ["--appendonly", "yes"];
 /// See the module's documentation.
 pub(super) enum Deployment {
     Single(Box<Server>),
-    /// A cluster and the replica of its first primary, recorded before it can be promoted.
-    Cluster(Cluster, usize),
+    /// Three primaries, followed by their replicas.
+    Cluster(Cluster),
 }
 
 impl Deployment {
     /// Starts servers without data.
     pub(super) fn start(program: Program, in_cluster: bool) -> Result<Self> {
         if in_cluster {
-            let cluster = Cluster::create(program)?;
-            let mut nodes = cluster.view(1)?.into_iter();
-            let heir = nodes.find(|node| node.primary == cluster.nodes[0].id);
-            let heir = cluster.index(&heir.context("the first primary has no replica")?.id)?;
-            return Ok(Deployment::Cluster(cluster, heir));
+            let nodes = [program; 3];
+            return Cluster::start(Settings::DEFAULT, &nodes, &nodes, None).map(Self::Cluster);
         }
         Ok(Deployment::Single(server(program).args(&KEPT).try_start()?.into()))
     }
@@ -40,7 +37,7 @@ impl Deployment {
     pub(super) fn port(&self) -> u16 {
         match self {
             Deployment::Single(server) => server.port,
-            Deployment::Cluster(cluster, _) => cluster.port(0),
+            Deployment::Cluster(cluster) => cluster.port(0),
         }
     }
 
@@ -48,7 +45,7 @@ impl Deployment {
     pub(super) fn kill(&mut self) {
         match self {
             Deployment::Single(server) => server.process.kill(),
-            Deployment::Cluster(cluster, _) => cluster.nodes[0].server.process.kill(),
+            Deployment::Cluster(cluster) => cluster.nodes[0].server.process.kill(),
         }
     }
 
@@ -57,8 +54,8 @@ impl Deployment {
     pub(super) fn restart(&mut self) -> Result<()> {
         match self {
             Deployment::Single(server) => server.try_restart(),
-            Deployment::Cluster(cluster, heir) => {
-                cluster.promoted(*heir)?;
+            Deployment::Cluster(cluster) => {
+                cluster.promoted(3)?;
                 cluster.restart(0)?;
                 cluster.settle()
             }

@@ -20,8 +20,7 @@ pub(super) struct Site {
 impl Site {
     pub(super) fn start(shards: usize, more: &str) -> Result<Self> {
         let first = ports::reserve_range(10);
-        let peers: Vec<String> =
-            (0..SERVERS).map(|it| format!("127.0.0.1:{}", first + it)).collect();
+        let peers: Vec<String> = (0..SERVERS).map(|n| format!("127.0.0.1:{}", first + n)).collect();
         let start = |port: u16| {
             let text = format!(
                 "cluster-enabled yes\ndeployment-name site-{first}\ndeployment-peers {}\n\
@@ -65,10 +64,10 @@ impl Site {
 
     /// Kills a primary, and starts it again.
     pub(super) fn restart(&mut self, rng: &mut Rng) -> Result<()> {
-        let is_primary = |it: &&mut Server| {
-            it.connect()
-                .and_then(|mut it| it.info("deployment_role"))
-                .is_ok_and(|it| it == "primary")
+        let is_primary = |server: &&mut Server| {
+            server
+                .query("INFO deployment")
+                .is_ok_and(|info| info.contains("deployment_role:primary"))
         };
         let mut primaries: Vec<_> = self.servers.iter_mut().filter(is_primary).collect();
         let index = rng.below(primaries.len());

@@ -76,7 +76,7 @@ impl Workload {
     pub(super) fn run(&self, stop: &AtomicBool) -> Result<()> {
         for port in self.ports.iter().cycle().take_while(|_| !stop.load(Relaxed)) {
             // After an error, the counts show which transactions have run.
-            drop(Connection::open(*port).and_then(|mut it| self.write(&mut it, stop)));
+            drop(Connection::open(*port).and_then(|mut server| self.write(&mut server, stop)));
             thread::sleep(Duration::from_millis(200));
         }
         Ok(())
@@ -86,7 +86,9 @@ impl Workload {
         while !stop.load(Relaxed) {
             let (counts, mut lines) = (counts(server)?, Vec::new());
             for (group, (times, count)) in self.times().iter_mut().zip(counts).enumerate() {
-                times.iter_mut().take(count).rev().take(1).for_each(|it| it[1] = it[1].min(now()));
+                if let Some([_, known]) = times.iter_mut().take(count).next_back() {
+                    *known = now().min(*known);
+                }
                 times.resize(times.len().max(count + 1), [now(), u64::MAX]);
                 // An earlier attempt may still be on its way.
                 let write = command(group, count);
@@ -135,7 +137,7 @@ impl Model {
     pub(super) fn compare(&self, wanted: &[usize], other: &Model) -> Result<()> {
         let mut server = self.0.connect()?;
         for (group, (from, to)) in self.counts()?.into_iter().zip(wanted).enumerate() {
-            let mut lines: Vec<String> = (from..*to).map(|it| command(group, it)).collect();
+            let mut lines: Vec<String> = (from..*to).map(|n| command(group, n)).collect();
             lines.push(format!("INCRBY {{{group}}}count {}", to.saturating_sub(from)));
             server.pipeline(&lines)?;
         }

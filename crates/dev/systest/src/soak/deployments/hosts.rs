@@ -67,7 +67,7 @@ impl<'l> Hosts<'l> {
 
     /// Plugs a host in at an address that has not been used lately.
     pub(super) fn renumber(&mut self, host: usize) -> Result<()> {
-        while self.addresses.iter().any(|it| it.octets()[3] == self.last_octet) {
+        while self.addresses.iter().any(|ip| ip.octets()[3] == self.last_octet) {
             self.last_octet = if self.last_octet == 250 { 9 } else { self.last_octet + 1 };
         }
         self.addresses[host] = Ipv4Addr::new(10, 0, 0, self.last_octet);
@@ -104,7 +104,8 @@ impl<'l> Hosts<'l> {
                     PROXY_PORT + offset,
                     if self.shape.shards > 1 { "yes" } else { "no" }
                 );
-                arguments.extend(self.declaration().map(|(name, it)| format!(" --{name} {it}")));
+                arguments
+                    .extend(self.declaration().map(|(key, value)| format!(" --{key} {value}")));
                 let mut command = self.command(ALL[host], &arguments);
                 let log = self.dir.path(&format!("{server}.log"));
                 let process = Process::spawn_logged(command.current_dir(dir), &log)?;
@@ -116,8 +117,11 @@ impl<'l> Hosts<'l> {
 
     /// Signals the servers of the hosts that `is_chosen` accepts, and waits until they have exited.
     pub(super) fn stop(&mut self, is_chosen: impl Fn(usize) -> bool, signal: Signal) -> Result<()> {
-        let chosen: Vec<_> = self.processes.extract_if(.., |it, _| is_chosen(it % COUNT)).collect();
-        chosen.iter().for_each(|(_, process)| process.signal(signal));
+        let chosen: Vec<_> =
+            self.processes.extract_if(.., |server, _| is_chosen(server % COUNT)).collect();
+        for (_, process) in &chosen {
+            process.signal(signal);
+        }
         chosen.into_iter().try_for_each(|(server, mut process)| {
             let status = process.try_wait()?;
             ensure!(status.success() || signal == Signal::KILL, "{}: {status}", name(server));
@@ -128,7 +132,7 @@ impl<'l> Hosts<'l> {
     /// A host falls silent, and loses its disk.
     pub(super) fn destroy(&mut self, host: usize) -> Result<()> {
         self.lan.unplug(ALL[host])?;
-        self.stop(|it| it == host, Signal::KILL)?;
+        self.stop(|other| other == host, Signal::KILL)?;
         (host..self.peers).step_by(COUNT).try_for_each(|server| self.wipe(server))
     }
 
@@ -138,8 +142,8 @@ impl<'l> Hosts<'l> {
 
     /// The end of each server's log.
     pub(super) fn logs(&self) -> String {
-        let tail = |(server, it): (&usize, &Process)| {
-            format!("--- {}\n{}\n", name(*server), it.log_tail())
+        let tail = |(server, process): (&usize, &Process)| {
+            format!("--- {}\n{}\n", name(*server), process.log_tail())
         };
         self.processes.iter().map(tail).collect()
     }

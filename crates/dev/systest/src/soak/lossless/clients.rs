@@ -5,14 +5,14 @@
 
 use super::deployment::{HASH_TAG, HOSTS, PASSWORD};
 use crate::lan::Lan;
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::thread::{self, sleep};
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 use testkit::connection::{Address, Connection, text};
-use testkit::{Server, try_until};
+use testkit::{Server, in_parallel, try_wait_until, with_load};
 use wire::value::Value;
 
 /// The pause after a request that a primary has served, and after any other.
@@ -75,26 +75,18 @@ pub(super) fn during(
     round: u32,
     action: impl FnOnce(&Clients) -> Result<()>,
 ) -> Result<History> {
-    let clients = Clients { round, history: Mutex::default(), has_ended: AtomicBool::new(false) };
-    thread::scope(|scope| {
-        let (clients, mut threads) = (&clients, Vec::new());
-        for (server, address) in servers.iter().copied().enumerate() {
-            for job in [Job::Write, Job::ReadPending, Job::ReadNewest] {
-                let run = move || {
-                    clients.run(job, server, address);
-                    Ok(())
-                };
-                threads.push(scope.spawn(move || lan.inside(HOSTS[server], run)));
-            }
-        }
-        let mut result = action(clients);
-        clients.has_ended.store(true, Relaxed);
-        for thread in threads {
-            let ended = thread.join().unwrap_or_else(|_| Err(anyhow!("a client panicked")));
-            result = result.and(ended);
-        }
-        result
-    })?;
+    let clients = Clients { round, history: Mutex::default() };
+    let jobs = [Job::Write, Job::ReadPending, Job::ReadNewest];
+    let all = (0..servers.len()).flat_map(|server| jobs.map(|job| (server, job)));
+    let load = |stop: &AtomicBool| {
+        in_parallel(all, |(server, job)| {
+            lan.inside(HOSTS[server], || {
+                clients.run(job, server, servers[server], stop);
+                Ok(())
+            })
+        })
+    };
+    with_load(load, || action(&clients))?;
     Ok(clients.history.into_inner().unwrap_or_else(PoisonError::into_inner))
 }
 
@@ -102,7 +94,6 @@ pub(super) fn during(
 pub(super) struct Clients {
     round: u32,
     history: Mutex<History>,
-    has_ended: AtomicBool,
 }
 
 /// What a client does repeatedly.
@@ -130,18 +121,19 @@ impl Clients {
     /// Waits until so many more writes are acknowledged.
     pub(super) fn wait_for_writes(&self, more: usize) -> Result<()> {
         let target = self.history().acknowledged.len() + more;
-        try_until("writes are acknowledged", || {
-            Ok((self.history().acknowledged.len() >= target).then_some(()))
-        })
+        try_wait_until(
+            "writes are acknowledged",
+            || Ok(self.history().acknowledged.len() >= target),
+        )
     }
 
     fn history(&self) -> MutexGuard<'_, History> {
         self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn run(&self, job: Job, server: usize, address: Address) {
+    fn run(&self, job: Job, server: usize, address: Address, stop: &AtomicBool) {
         let mut link = Link::new(address, job.timeout());
-        for count in (0_u64..).take_while(|_| !self.has_ended.load(Relaxed)) {
+        for count in (0_u64..).take_while(|_| !stop.load(Relaxed)) {
             let served = match job {
                 Job::Write => self.write(&mut link, server, count),
                 Job::ReadPending | Job::ReadNewest => self.read(&mut link, job, server),

@@ -295,14 +295,17 @@ impl<'a> Deployment<'a> {
         meanwhile: impl FnOnce(&Self) -> Result<()>,
     ) -> Result<()> {
         let (lan, host) = (self.lan, HOSTS[index]);
-        let is_on_host = |it: &&mut Server| it.address().0.ip().to_string() == lan.address(host);
+        let is_on_host =
+            |server: &&mut Server| server.address().0.ip().to_string() == lan.address(host);
         lan.unplug(host)?;
         let all = self.servers.iter_mut().chain(&mut self.others);
-        all.filter(is_on_host).for_each(|it| it.process.kill());
+        for server in all.filter(is_on_host) {
+            server.process.kill();
+        }
         let result = meanwhile(self);
         lan.plug(host).and(result)?;
         let all = self.servers.iter_mut().chain(&mut self.others);
-        all.filter(is_on_host).try_for_each(|it| lan.inside(host, || it.try_restart()))
+        all.filter(is_on_host).try_for_each(|server| lan.inside(host, || server.try_restart()))
     }
 
     /// The replication state and the end of the log of every process.

@@ -33,11 +33,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         for topology in [Topology::Cluster, Topology::Sentinel] {
             let timing = Timing::Default { lease_ms };
             let layout = Layout { topology, timing, lossless: true, tls: options.tls };
-            let lan = Lan::of(&HOSTS).context("creating network namespaces")?;
+            let lan = Lan::of(&HOSTS)?;
             let mut deployment = Deployment::start(&lan, layout)?;
             misses.extend(lan.inside(TEST_HOST, || {
-                let rows = |it: &mut _| run_rows(it, lease_ms, options, &mut rng);
-                let result = deployment.form().map(|()| &mut deployment).and_then(rows);
+                let result = deployment
+                    .form()
+                    .and_then(|()| run_rows(&mut deployment, lease_ms, options, &mut rng));
                 result.inspect_err(|_| println!("{}", deployment.diagnostics()))
             })?);
         }
@@ -54,8 +55,9 @@ fn run_rows(
     rng: &mut Rng,
 ) -> Result<Vec<String>> {
     let prefix = format!("{}, {lease_ms} ms", deployment.layout.name());
-    let name =
-        |event: &str| Some(format!("{prefix}: {event}")).filter(|it| it.contains(&options.only));
+    let name = |event: &str| {
+        Some(format!("{prefix}: {event}")).filter(|name| name.contains(&options.only))
+    };
     let (mut misses, mut number) = (Vec::new(), 0);
     for (fault, median, worst) in targets(lease_ms) {
         let Some(name) = name(fault.name()) else { continue };
@@ -116,7 +118,7 @@ impl Row {
         let round = || faults::observe(deployment, fault, primary, number, rng);
         let round = || with_load(|stop| Ok(Probe::run(proxy, &key, stop)), round);
         let (other, (proxied, outcome)) =
-            with_load(|stop| Ok(other.map(|it| Probe::run(it, OTHER_KEY, stop))), round)?;
+            with_load(|stop| Ok(other.map(|at| Probe::run(at, OTHER_KEY, stop))), round)?;
         ensure!(outcome.is_clean(), "{outcome:?}");
         self.direct.push(outcome.outage.as_secs_f64());
         self.proxied.push(proxied.wait);
@@ -135,14 +137,19 @@ impl Row {
         // A proxy waits for a write that it has sent, so a short lease does not help it.
         is_quick(if is_planned { &self.proxied } else { &self.direct })
             && (!is_planned || self.proxy_errors == 0)
-            && self.other_shard.as_ref().is_none_or(|it| it.errors == 0 && it.wait <= UNAFFECTED)
+            && self
+                .other_shard
+                .as_ref()
+                .is_none_or(|other| other.errors == 0 && other.wait <= UNAFFECTED)
     }
 
     fn cells(&self) -> String {
         let times = |of: &[f64]| format!("{:>6.3}  {:>6.3}", quantile(of, 0.5), quantile(of, 1.0));
         let (direct, proxied) = (times(&self.direct), times(&self.proxied));
-        let other =
-            self.other_shard.as_ref().map(|it| format!("{:.3}, {} errors", it.wait, it.errors));
+        let other = self
+            .other_shard
+            .as_ref()
+            .map(|other| format!("{:.3}, {} errors", other.wait, other.errors));
         let (rounds, errors, other) =
             (self.direct.len(), self.proxy_errors, other.unwrap_or_default());
         format!("{rounds:>6}  {direct}         {proxied}  {errors:>6}  {other}")

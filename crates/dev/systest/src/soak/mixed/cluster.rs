@@ -10,10 +10,27 @@ use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use testkit::connection::Address;
-use testkit::{Program, Server, eventually, lossless, ports, try_until};
+use testkit::{Program, Server, eventually, lossless, ports, try_wait_until};
 
-/// `cluster-node-timeout` of mixed clusters, in milliseconds.
-pub(super) const NODE_TIMEOUT: u16 = 3000;
+/// The nodes on host B, if the cluster has hosts: the first primary, and another shard's replica.
+const ON_HOST_B: [usize; 2] = [0, 4];
+
+/// What all nodes of a cluster have in common.
+#[derive(Clone, Copy)]
+pub(in super::super) struct Settings {
+    pub(super) sync: FullSync,
+    /// `cluster-node-timeout`, in milliseconds.
+    pub(super) node_timeout: u16,
+    /// The nodes use TLS and ACL users.
+    pub(super) tls: bool,
+    /// The last three nodes are the witnesses.
+    pub(super) lossless: bool,
+}
+
+impl Settings {
+    pub(in super::super) const DEFAULT: Self =
+        Settings { sync: FullSync::Diskless, node_timeout: 3000, tls: false, lossless: false };
+}
 
 /// One node of it.
 pub(in super::super) struct Node {
@@ -21,123 +38,64 @@ pub(in super::super) struct Node {
     pub(in super::super) id: String,
 }
 
-/// Where nodes are.
-pub(super) enum Hosts {
-    /// On this one.
-    This,
-    /// On two, in the order in which they are started; who asks them is on host A.
-    Lan(Arc<Lan>, Vec<Host>),
-}
-
 /// Its nodes, in the order in which they were started.
 pub(in super::super) struct Cluster {
-    sync: FullSync,
     pub(in super::super) nodes: Vec<Node>,
+    pub(super) settings: Settings,
     /// The port of the next node.
     next: u16,
-    /// `cluster-node-timeout` of all nodes, in milliseconds.
-    timeout: u16,
-    /// Where the nodes are.
-    hosts: Hosts,
+    /// Without it, the nodes use the loopback address.
+    pub(super) lan: Option<Arc<Lan>>,
     /// How many nodes began as primaries with slots.
     pub(super) shards: usize,
     /// Set if the nodes use TLS and ACL users.
-    pub(super) security: Option<Arc<Security>>,
-    is_lossless: bool,
+    pub(super) security: Option<Security>,
 }
 
 impl Cluster {
-    /// Primaries that share the slots, then replicas, each with the index of its primary.
-    pub(super) fn start(
-        sync: FullSync,
+    /// Starts primaries that share the slots, and then a replica for each of the first of them.
+    pub(in super::super) fn start(
+        settings: Settings,
         primaries: &[Program],
-        replicas: &[(Program, usize)],
+        replicas: &[Program],
+        lan: Option<Arc<Lan>>,
     ) -> Result<Self> {
-        Self::start_on(sync, NODE_TIMEOUT, primaries, replicas, Hosts::This, false)
-    }
-
-    /// Three Holdfast primaries, each with a replica.
-    pub(super) fn of_holdfast(timeout: u16) -> Result<Self> {
-        let replicas = [0, 1, 2].map(|primary| (Program::Holdfast, primary));
-        let primaries = [Program::Holdfast; 3];
-        Self::start_on(FullSync::Diskless, timeout, &primaries, &replicas, Hosts::This, false)
-    }
-
-    /// Like [`Cluster::start`], with this node timeout, on these hosts, and optionally with TLS and
-    /// ACL users.
-    pub(super) fn start_on(
-        sync: FullSync,
-        timeout: u16,
-        primaries: &[Program],
-        replicas: &[(Program, usize)],
-        hosts: Hosts,
-        tls: bool,
-    ) -> Result<Self> {
-        let nodes = primaries.len() + replicas.len();
-        let mut cluster = Self::empty(sync, timeout, primaries.len(), nodes, hosts)?;
-        cluster.security = tls.then(Security::generate);
-        let programs = primaries.iter().chain(replicas.iter().map(|(program, _)| program));
-        for program in programs {
+        let (shards, security) = (primaries.len(), settings.tls.then(Security::generate));
+        // With room for a few more nodes.
+        let next = ports::reserve_range((shards + replicas.len() + 6) as u16);
+        let mut cluster = Self { nodes: Vec::new(), settings, next, lan, shards, security };
+        for program in primaries.iter().chain(replicas) {
             cluster.add(*program)?;
         }
         let servers: Vec<&Server> = cluster.servers().collect();
-        testkit::cluster::form(&servers, primaries.len())?;
-        cluster.settle()?;
-        for (replica, (_, primary)) in servers[primaries.len()..].iter().zip(replicas) {
-            testkit::cluster::replicate(replica, servers[*primary])?;
+        let converge = || eventually("all see the same cluster", || cluster.check_converged());
+        testkit::cluster::form(&servers, shards)?;
+        converge()?;
+        for (replica, primary) in servers[shards..].iter().zip(&servers) {
+            testkit::cluster::replicate(replica, primary)?;
+        }
+        converge()?;
+        if settings.lossless {
+            for primary in &servers[..shards] {
+                lossless::enable(primary, servers[servers.len() - 3..].iter().copied())?;
+            }
         }
         cluster.settle()?;
         Ok(cluster)
-    }
-
-    /// Three primaries, each with a replica, as `redis-cli --cluster create` makes them.
-    pub(in super::super) fn create(program: Program) -> Result<Self> {
-        let mut cluster = Self::empty(FullSync::Diskless, NODE_TIMEOUT, 3, 6, Hosts::This)?;
-        for _ in 0..6 {
-            cluster.add(program)?;
-        }
-        let others = (1..6).map(|node| format!("127.0.0.1:{}", cluster.port(node)));
-        let options = ["--cluster-replicas", "1", "--cluster-yes"].map(String::from);
-        let words: Vec<String> = others.chain(options).collect();
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        cluster.tool(0, "create", &words)?;
-        cluster.settle()?;
-        Ok(cluster)
-    }
-
-    /// One that will have so many nodes, with room for a few more.
-    fn empty(
-        sync: FullSync,
-        timeout: u16,
-        shards: usize,
-        nodes: usize,
-        hosts: Hosts,
-    ) -> Result<Self> {
-        let next = ports::reserve_range(nodes as u16 + 6);
-        let nodes = Vec::new();
-        Ok(Self { sync, nodes, next, timeout, hosts, shards, security: None, is_lossless: false })
-    }
-
-    /// Enables lossless mode on every shard, with the last three nodes as witnesses.
-    pub(super) fn enable_lossless(&mut self) -> Result<()> {
-        for primary in self.servers().take(self.shards) {
-            lossless::enable(primary, self.servers().skip(self.nodes.len() - 3))?;
-        }
-        self.is_lossless = true;
-        self.settle()
     }
 
     /// Starts a node that has not joined the cluster, and returns its index.
     pub(super) fn add(&mut self, program: Program) -> Result<usize> {
-        let options = self.sync.server(program).port(self.next).cluster_node(self.timeout.into());
+        let Settings { sync, node_timeout, .. } = self.settings;
+        let options = sync.server(program).port(self.next).cluster_node(node_timeout.into());
         let mut options = options.args(&["--repl-ping-replica-period", "10"]);
         if let Some(security) = &self.security {
             options = security.apply(options);
         }
-        let server = match &self.hosts {
-            Hosts::This => options.try_start(),
-            Hosts::Lan(lan, places) => {
-                let host = places.get(self.nodes.len()).copied().unwrap_or(Host::A);
+        let server = match &self.lan {
+            None => options.try_start(),
+            Some(lan) => {
+                let host = if ON_HOST_B.contains(&self.nodes.len()) { Host::B } else { Host::A };
                 let options = options.bind(lan.address(host).parse()?);
                 lan.inside(host, || options.try_start())
             }
@@ -155,6 +113,11 @@ impl Cluster {
     /// Where a node listens.
     pub(in super::super) fn port(&self, node: usize) -> u16 {
         self.nodes[node].server.port
+    }
+
+    /// A node's address, for command lines.
+    pub(super) fn address(&self, node: usize) -> String {
+        self.nodes[node].server.address().0.to_string()
     }
 
     /// Where all of them listen.
@@ -189,19 +152,24 @@ impl Cluster {
         self.nodes[node].server.try_restart()
     }
 
-    /// `master` or `slave`.
-    pub(super) fn role(&self, node: usize) -> Result<String> {
-        self.nodes[node].server.connect()?.info("role")
-    }
-
     /// Waits until a node is a primary.
     pub(in super::super) fn promoted(&self, node: usize) -> Result<()> {
-        try_until("it is a primary", || Ok((self.role(node)? == "master").then_some(())))
+        try_wait_until("it is a primary", || Ok(self.nodes[node].server.has_role("master")))
+    }
+
+    /// Promotes a replica by a manual failover.
+    pub(super) fn fail_over(&self, replica: usize) -> Result<()> {
+        self.must(replica, "CLUSTER FAILOVER")?;
+        self.promoted(replica)?;
+        self.settle()
     }
 
     /// Waits until all nodes agree on a complete topology, and every replica is in sync.
     pub(in super::super) fn settle(&self) -> Result<()> {
-        eventually("all see the same cluster", || self.check_converged())
+        eventually("all see the same cluster", || {
+            self.check_converged()?;
+            if self.settings.lossless { lossless::check_complete(self.servers()) } else { Ok(()) }
+        })
     }
 
     fn check_converged(&self) -> Result<()> {
@@ -226,24 +194,6 @@ impl Cluster {
             }
             first = Some(seen);
         }
-        if self.is_lossless {
-            lossless::check_complete(self.servers())?;
-        }
-        Ok(())
-    }
-
-    /// Waits until every replica receives the replication stream, which Redis starts up to a second
-    /// after the snapshot is loaded.
-    pub(super) fn streaming(&self) -> Result<()> {
-        for node in 0..self.nodes.len() {
-            let mut connection = self.nodes[node].server.connect()?;
-            if connection.info("role")? == "master" {
-                continue;
-            }
-            let field = "slave_repl_offset";
-            let before = connection.info(field)?;
-            try_until("it is fed", || Ok((connection.info(field)? != before).then_some(())))?;
-        }
         Ok(())
     }
 
@@ -261,25 +211,20 @@ impl Cluster {
         Ok(())
     }
 
-    /// `redis-cli --cluster` with a node; what it prints. It must succeed.
-    pub(super) fn tool(&self, node: usize, verb: &str, words: &[&str]) -> Result<String> {
-        let at = format!("127.0.0.1:{}", self.port(node));
+    /// Runs `redis-cli --cluster`, which must succeed, and returns its output.
+    pub(super) fn tool(&self, line: &str) -> Result<String> {
         let mut command = Command::new("redis-cli");
-        command.args(["--cluster", verb]);
-        // The first words of add-node come before the cluster's own address.
-        let (before, after) =
-            if verb == "add-node" { words.split_at(1) } else { (&words[..0], words) };
-        command.args(before).arg(at).args(after).stdin(Stdio::null());
+        command.arg("--cluster").args(line.split(' ')).stdin(Stdio::null());
         let output = command.output().context("redis-cli")?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        ensure!(output.status.success(), "redis-cli --cluster {verb}: {text}");
+        ensure!(output.status.success(), "redis-cli --cluster {line}: {text}");
         Ok(text)
     }
 
     /// `redis-cli --cluster check` finds nothing, whichever node it asks.
     pub(super) fn check(&self) -> Result<()> {
         for node in 0..self.nodes.len() {
-            let text = self.tool(node, "check", &[])?;
+            let text = self.tool(&format!("check {}", self.address(node)))?;
             let clean = text.contains("[OK] All nodes agree about slots configuration.")
                 && text.contains("[OK] All 16384 slots covered.")
                 && !text.contains("[WARNING]")

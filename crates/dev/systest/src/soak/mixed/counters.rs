@@ -4,10 +4,10 @@ use anyhow::{Result, ensure};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::thread::{self, sleep};
+use std::thread::sleep;
 use std::time::Duration;
 use testkit::connection::{Address, Connection, text};
-use testkit::try_wait_until;
+use testkit::{in_parallel, try_wait_until, with_load};
 use wire::slot::slot;
 
 /// The slots that are moved are the first ones, since these are taken first.
@@ -21,37 +21,38 @@ const CLIENTS: usize = 4;
 #[derive(Default)]
 pub(super) struct Counts {
     pub(super) writes: AtomicU64,
-    pub(super) lost: AtomicU64,
-    stop: AtomicBool,
+    lost: AtomicU64,
 }
 
 impl Counts {
-    /// Waits until the clients have made more than this many further writes.
-    pub(super) fn wait_for_writes(&self, count: usize) -> Result<()> {
-        let goal = self.writes.load(Relaxed) + count as u64;
-        try_wait_until("clients write", || Ok(self.writes.load(Relaxed) > goal))
-    }
-
-    /// Prints the totals, and fails if a write was lost.
-    pub(super) fn report(&self) -> Result<()> {
-        let (writes, lost) = (self.writes.load(Relaxed), self.lost.load(Relaxed));
-        println!("{writes} acknowledged writes, {lost} of them lost");
-        ensure!(lost == 0, "acknowledged writes are lost");
+    /// Waits until the clients have had time to increment every counter, and checks for losses.
+    pub(super) fn check(&self) -> Result<()> {
+        let goal = self.writes.load(Relaxed) + u64::from(SLOTS) * KEYS as u64 * 4;
+        try_wait_until("clients write", || Ok(self.writes.load(Relaxed) > goal))?;
+        let lost = self.lost.load(Relaxed);
+        ensure!(lost == 0, "{lost} acknowledged writes are lost");
         Ok(())
     }
 
-    /// Has the clients write to a cluster while something is done to it.
-    pub(super) fn meanwhile<T>(&self, nodes: &[Address], act: impl FnOnce() -> T) -> T {
-        thread::scope(|scope| {
-            for number in 0..CLIENTS {
-                let client = Client::new(nodes, number);
-                scope.spawn(|| client.run(self));
-            }
-            let done = act();
-            self.stop.store(true, Relaxed);
-            done
-        })
+    /// Has the clients write to a cluster while `action` runs.
+    pub(super) fn during<T>(
+        &self,
+        nodes: &[Address],
+        action: impl FnOnce() -> Result<T>,
+    ) -> Result<T> {
+        let load = |stop: &AtomicBool| {
+            in_parallel(0..CLIENTS, |number| {
+                Client::new(nodes, number).run(self, stop);
+                Ok(())
+            })
+        };
+        Ok(with_load(load, action)?.1)
     }
+}
+
+/// A hash tag of this slot.
+pub(super) fn tag(wanted: u16) -> u32 {
+    (0..u32::MAX).find(|tag| slot(tag.to_string().as_bytes()) == wanted).expect("a tag")
 }
 
 /// A client that increments counters in the migrating slots, and records the replies.
@@ -65,27 +66,19 @@ struct Client {
 
 impl Client {
     fn new(nodes: &[Address], number: usize) -> Self {
-        let tags = (0..).map(|n: u32| n.to_string()).filter(|tag| slot(tag.as_bytes()) < SLOTS);
-        let mut tagged: BTreeMap<u16, String> = BTreeMap::new();
-        for tag in tags {
-            tagged.insert(slot(tag.as_bytes()), tag);
-            if tagged.len() == usize::from(SLOTS) {
-                break;
-            }
+        let (tags, mut counters) = (Vec::from_iter((0..SLOTS).map(tag)), Vec::new());
+        for key in (number..KEYS).step_by(CLIENTS) {
+            counters.extend(
+                tags.iter().zip(0..).map(|(tag, slot)| (format!("{{{tag}}}{key}"), slot, 0)),
+            );
         }
-        let keys = (0..KEYS).filter(|key| key % CLIENTS == number);
-        let counters = keys
-            .flat_map(|key| {
-                tagged.iter().map(move |(slot, tag)| (format!("{{{tag}}}{key}"), *slot, 0))
-            })
-            .collect();
         let nodes = nodes.to_vec();
         Client { nodes, links: BTreeMap::new(), owners: BTreeMap::new(), counters }
     }
 
-    fn run(mut self, counts: &Counts) {
+    fn run(mut self, counts: &Counts, stop: &AtomicBool) {
         let mut next = 0;
-        while !counts.stop.load(Relaxed) {
+        while !stop.load(Relaxed) {
             let at = next % self.counters.len();
             let (key, slot, last) = self.counters[at].clone();
             match self.raise(&key, slot) {

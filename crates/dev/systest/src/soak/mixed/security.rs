@@ -16,10 +16,10 @@ pub(super) struct Security {
 }
 
 impl Security {
-    pub(super) fn generate() -> Arc<Self> {
+    pub(super) fn generate() -> Self {
         let certificates = Certificates::generate();
         let (client_cert, client_key) = certificates.issue("client", "client");
-        Arc::new(Security { certificates, client_cert, client_key })
+        Security { certificates, client_cert, client_key }
     }
 
     /// Adds TLS and the users to the options of a node.

@@ -1,16 +1,13 @@
 //! The data of the upgrade test: every type of the release, in small and large encodings.
 
 use super::deployment::{Deployment, Kind};
-use anyhow::{Context, Result, bail, ensure};
-use std::collections::BTreeMap;
+use crate::soak::compare::{self, Content, check_equal};
+use anyhow::{Context, Result, ensure};
 use std::ops::Range;
-use testkit::client::{request, show};
-use testkit::connection::{Connection, text};
+use testkit::client::request;
+use testkit::connection::text;
 use testkit::{Server, try_wait_until};
 use wire::value::Value;
-
-/// The value and expiry time by database and key. A function library counts as a key.
-pub(super) type Content = BTreeMap<(u32, String), String>;
 
 /// The number of hash tags. Each has one key of every type.
 const TAGS: u32 = 400;
@@ -57,7 +54,7 @@ fn write(deployment: &Deployment, tags: Range<u32>) -> Result<()> {
     Ok(())
 }
 
-/// The commands that create the keys of a tag. Each key's name begins with its type.
+/// The commands that create the keys of a tag.
 fn commands(tag: u32) -> Vec<String> {
     let len = if tag % 100 < 2 { 1000 } else { 1 + tag % 5 };
     let each = |element: &str| {
@@ -83,65 +80,23 @@ fn commands(tag: u32) -> Vec<String> {
 pub(super) fn read(deployment: &Deployment) -> Result<Content> {
     let mut all = Content::new();
     for (number, shard) in deployment.wait_for_replication()?.iter().enumerate() {
-        let content = |server| read_server(&deployment.servers[server], deployment.kind, number);
+        let content = |server| read_server(&deployment.servers[server], number);
         let primary = content(shard.primary)?;
         for replica in &shard.replicas {
             let port = deployment.servers[*replica].port;
-            compare(&primary, &content(*replica)?).with_context(|| format!("replica {port}"))?;
+            check_equal(&primary, &content(*replica)?)
+                .with_context(|| format!("replica {port}"))?;
         }
         all.extend(primary.into_iter().filter(|((_, key), _)| !key.starts_with(COUNTER)));
     }
     Ok(all)
 }
 
-fn read_server(server: &Server, kind: Kind, shard: usize) -> Result<Content> {
+/// The function libraries count as a key.
+fn read_server(server: &Server, shard: usize) -> Result<Content> {
     let mut connection = server.connect()?;
+    let mut content = compare::content(&mut connection)?;
     let libraries = connection.show("FUNCTION LIST WITHCODE")?;
-    let mut content = Content::from([((0, format!("functions of shard {shard}")), libraries)]);
-    let databases = if kind == Kind::Cluster { 1 } else { 2 };
-    if kind == Kind::Cluster {
-        connection.query("READONLY")?;
-    }
-    for db in 0..databases {
-        connection.query(&format!("SELECT {db}"))?;
-        let Value::Array(keys) = connection.call("KEYS *")? else { bail!("KEYS failed") };
-        for key in keys.iter().map(text) {
-            let value = read_key(&mut connection, &key)?;
-            content.insert((db, key), value);
-        }
-    }
+    content.insert((0, format!("functions of shard {shard}")), libraries);
     Ok(content)
-}
-
-fn read_key(connection: &mut Connection, key: &str) -> Result<String> {
-    // The second value is the size of an element whose order is unspecified.
-    let (reads, unordered): (&[&str], _) = match key.split(':').next() {
-        Some("list") => (&["LRANGE # 0 -1"], None),
-        Some("set") => (&["SMEMBERS #"], Some(1)),
-        Some("hash") => (&["HGETALL #"], Some(2)),
-        Some("zset") => (&["ZRANGE # 0 -1 WITHSCORES"], None),
-        Some("stream") => (&["XRANGE # - +", "XPENDING # group", "XINFO GROUPS #"], None),
-        _ => (&["GET #"], None),
-    };
-    let lines = reads.iter().chain(&["PEXPIRETIME #"]).map(|line| line.replace('#', key));
-    let mut parts = Vec::new();
-    for reply in connection.pipeline(&lines.collect::<Vec<_>>())? {
-        match (&reply, unordered) {
-            (Value::Error(_), _) => bail!("reading {key}: {}", text(&reply)),
-            (Value::Array(items), Some(size)) => {
-                parts.extend(items.chunks(size).map(|it| show(&Value::Array(it.into()))));
-                parts.sort();
-            }
-            _ => parts.push(show(&reply)),
-        }
-    }
-    Ok(parts.join(" "))
-}
-
-/// Fails with the first difference.
-pub(super) fn compare(expected: &Content, found: &Content) -> Result<()> {
-    match expected.keys().chain(found.keys()).find(|key| expected.get(key) != found.get(key)) {
-        Some(key) => bail!("{key:?} is {:?}, not {:?}", found.get(key), expected.get(key)),
-        None => Ok(()),
-    }
 }

@@ -7,7 +7,9 @@ use std::path::Path;
 use std::process::Command;
 use testkit::connection::field;
 use testkit::replication::{self, Shard};
-use testkit::{Program, Server, ServerOptions, eventually, holdfast, lossless, try_wait_until};
+use testkit::{
+    Program, Server, ServerOptions, eventually, holdfast, lossless, run_checked, try_wait_until,
+};
 
 const PASSWORD: &str = "secret";
 
@@ -51,7 +53,7 @@ impl Deployment {
             deployment.servers = nodes.collect::<Result<_>>()?;
             let mut create = Command::new(executable);
             create.args(["cluster", "create"]).args(deployment.servers.iter().map(address));
-            succeed(create.args(["--cluster-replicas", "1", "--cluster-yes", "-a", PASSWORD]))?;
+            run_checked(create.args(["--cluster-replicas", "1", "--cluster-yes", "-a", PASSWORD]))?;
         } else {
             let primary = server("")?;
             let at = format!("127.0.0.1 {}", primary.port);
@@ -78,7 +80,7 @@ impl Deployment {
         self.wait_until_healthy()?;
         self.is_lossless = true;
         let seed = address(self.sentinels.first().unwrap_or(&self.servers[0]));
-        succeed(
+        run_checked(
             Command::new(executable)
                 .args(["lossless", "enable", &seed])
                 .env("REDISCLI_AUTH", PASSWORD),
@@ -87,7 +89,7 @@ impl Deployment {
 
     /// In lossless mode, suspends the primary of a server's shard until it has been replaced.
     pub(super) fn suspend_primary_of(&self, server: usize) -> Result<()> {
-        let is_member = |it: &Shard| it.primary == server || it.replicas.contains(&server);
+        let is_member = |shard: &Shard| shard.primary == server || shard.replicas.contains(&server);
         let shard = self.wait_until_healthy()?.into_iter().find(is_member);
         let Some(Shard { primary, replicas }) = shard.filter(|_| self.is_lossless) else {
             return Ok(());
@@ -126,7 +128,7 @@ impl Deployment {
 
     /// Moves the primary role to a replica, if this server has it.
     pub(super) fn fail_over(&self, server: usize) -> Result<()> {
-        let shard = self.wait_until_healthy()?.into_iter().find(|it| it.primary == server);
+        let shard = self.wait_until_healthy()?.into_iter().find(|shard| shard.primary == server);
         let Some(shard) = shard else { return Ok(()) };
         match self.kind {
             Kind::Cluster => self.servers[shard.replicas[0]].query("CLUSTER FAILOVER")?,
@@ -190,7 +192,9 @@ impl Deployment {
                 ensure!(field(&info, "cluster_state") == Some("ok"), "{}: {info}", server.port);
             }
             let seed = address(&self.servers[0]);
-            succeed(Command::new(holdfast()).args(["cluster", "check", &seed, "-a", PASSWORD]))?;
+            run_checked(
+                Command::new(holdfast()).args(["cluster", "check", &seed, "-a", PASSWORD]),
+            )?;
             return Ok(shards);
         }
         ensure!(shards.len() == 1, "{} primaries", shards.len());
@@ -226,10 +230,4 @@ fn increments(server: &Server) -> Result<u64> {
 
 fn address(server: &Server) -> String {
     format!("127.0.0.1:{}", server.port)
-}
-
-fn succeed(command: &mut Command) -> Result<()> {
-    let output = command.output()?;
-    ensure!(output.status.success(), "{command:?}: {output:?}");
-    Ok(())
 }
