@@ -9,9 +9,13 @@ pub(crate) struct Node {
     /// Host and port, without what follows the `@`.
     pub(crate) address: String,
     pub(crate) port: u16,
+    pub(crate) bus_port: u16,
     pub(crate) flags: String,
     /// The ID of its primary, or `-`.
     pub(crate) primary: String,
+    /// When the pending ping was sent and the last pong received, in Unix milliseconds, or 0.
+    pub(crate) ping_sent: u128,
+    pub(crate) pong_received: u128,
     pub(crate) epoch: u64,
     pub(crate) link: String,
     /// Slot ranges, and importing or migrating slots.
@@ -22,14 +26,17 @@ impl Node {
     fn read(line: &str) -> Result<Self> {
         let words: Vec<&str> = line.split(' ').collect();
         ensure!(words.len() >= 8, "{} fields: {line}", words.len());
-        let (address, _) = words[1].split_once('@').context("no bus port")?;
+        let (address, bus) = words[1].split_once('@').context("no bus port")?;
         let (_, port) = address.rsplit_once(':').context("no port")?;
         Ok(Node {
             id: words[0].to_string(),
             address: address.to_string(),
             port: port.parse()?,
+            bus_port: bus.split(',').next().unwrap_or_default().parse()?,
             flags: words[2].to_string(),
             primary: words[3].to_string(),
+            ping_sent: words[4].parse()?,
+            pong_received: words[5].parse()?,
             epoch: words[6].parse()?,
             link: words[7].to_string(),
             slots: words[8..].iter().map(ToString::to_string).collect(),
@@ -41,24 +48,17 @@ impl Node {
         self.flags.split(',').any(|one| one == flag)
     }
 
-    /// Its slot ranges. A migrating slot still belongs to the source.
-    fn runs(&self) -> impl Iterator<Item = std::ops::RangeInclusive<usize>> {
-        let words = self.slots.iter().filter(|word| !word.starts_with('['));
-        let number = |word: &str| word.parse().unwrap_or(0);
-        words.map(move |word| {
+    /// Whether it has this slot. A migrating slot still belongs to the source.
+    pub(crate) fn has(&self, slot: usize) -> bool {
+        self.slots.iter().filter(|word| !word.starts_with('[')).any(|word| {
             let (first, last) = word.split_once('-').unwrap_or((word, word));
-            number(first)..=number(last)
+            (first.parse().unwrap_or(0)..=last.parse().unwrap_or(0)).contains(&slot)
         })
     }
 
     /// How many slots it has.
     pub(crate) fn size(&self) -> usize {
-        self.runs().map(|run| run.end() + 1 - run.start()).sum()
-    }
-
-    /// Whether it has this one.
-    pub(crate) fn has(&self, slot: usize) -> bool {
-        self.runs().any(|run| run.contains(&slot))
+        (0..wire::slot::SLOTS).filter(|slot| self.has(*slot)).count()
     }
 }
 

@@ -1,7 +1,6 @@
-//! Simulated hosts on a switch, built from network namespaces. Without permission to create
-//! namespaces, the hosts are two addresses of the local machine.
+//! Simulated hosts on a switch, built from network namespaces.
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs::File;
 use std::net::Ipv4Addr;
@@ -9,6 +8,7 @@ use std::os::fd::AsFd;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
+use testkit::run_checked;
 
 /// A host on the network.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -32,8 +32,8 @@ impl Host {
 
 /// The network. Dropping it removes the namespaces; their processes must have exited.
 pub(crate) struct Lan {
-    /// The prefix of the namespace names; `None` if namespaces are unavailable.
-    prefix: Option<String>,
+    /// The prefix of the namespace names.
+    prefix: String,
     hosts: Vec<Host>,
 }
 
@@ -41,42 +41,25 @@ pub(crate) struct Lan {
 static COUNT: AtomicUsize = AtomicUsize::new(0);
 
 impl Lan {
-    /// Two hosts, plugged in.
-    pub(crate) fn new() -> Self {
-        Lan::of(&[Host::A, Host::B]).unwrap_or_else(|error| {
-            println!("  one host with two addresses, since: {error:#}");
-            Lan { prefix: None, hosts: Vec::new() }
-        })
-    }
-
-    /// These hosts, plugged in. Without namespaces there are none.
+    /// These hosts, plugged in.
     pub(crate) fn of(hosts: &[Host]) -> Result<Self> {
         let (process, count) = (std::process::id(), COUNT.fetch_add(1, Relaxed));
-        let lan = Lan { prefix: Some(format!("holdfast-{process}-{count}")), hosts: hosts.into() };
-        lan.build()?;
+        let lan = Lan { prefix: format!("holdfast-{process}-{count}"), hosts: hosts.into() };
+        lan.build().context("creating network namespaces")?;
         Ok(lan)
     }
 
-    /// Whether the hosts can be unplugged.
-    pub(crate) fn is_wired(&self) -> bool {
-        self.prefix.is_some()
-    }
-
-    /// Runs a closure in a host's namespace, including its sockets and child processes. Without
-    /// namespaces it runs on the local machine.
+    /// Runs a closure in a host's namespace, including its sockets and child processes.
     pub(crate) fn inside<T: Send>(
         &self,
         host: Host,
         work: impl FnOnce() -> Result<T> + Send,
     ) -> Result<T> {
-        let path = self.is_wired().then(|| format!("/run/netns/{}", self.namespace(host.name())));
+        let path = format!("/run/netns/{}", self.namespace(host.name()));
         // Entering a namespace permanently affects the thread.
         let work = || {
-            if let Some(path) = path {
-                let space = File::open(&path).with_context(|| path)?;
-                let kind = Some(LinkNameSpaceType::Network);
-                move_into_link_name_space(space.as_fd(), kind)?;
-            }
+            let space = File::open(&path).context(path)?;
+            move_into_link_name_space(space.as_fd(), Some(LinkNameSpaceType::Network))?;
             work()
         };
         let worked = thread::scope(|scope| scope.spawn(work).join());
@@ -84,7 +67,7 @@ impl Lan {
     }
 
     fn namespace(&self, name: &str) -> String {
-        format!("{}-{name}", self.prefix.as_deref().unwrap_or_default())
+        format!("{}-{name}", self.prefix)
     }
 
     fn build(&self) -> Result<()> {
@@ -109,33 +92,14 @@ impl Lan {
 
     /// Where a host is.
     pub(crate) fn address(&self, host: Host) -> &'static str {
-        match (self.is_wired(), host) {
-            (true, Host::A) => "10.0.0.1",
-            (true, Host::B) => "10.0.0.2",
-            (true, Host::C) => "10.0.0.3",
-            (true, Host::D) => "10.0.0.4",
-            (false, Host::A) => "127.0.0.1",
-            (false, _) => "127.0.0.2",
-        }
-    }
-
-    /// The prefix that runs a shell command on a host.
-    pub(crate) fn at(&self, host: Host) -> String {
-        match self.is_wired() {
-            true => format!("ip netns exec {} ", self.namespace(host.name())),
-            false => String::new(),
-        }
+        ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4"][host as usize]
     }
 
     /// A program that runs on a host.
     pub(crate) fn command(&self, host: Host, program: &Command) -> Command {
-        let mut command = Command::new(program.get_program());
-        if self.is_wired() {
-            command = Command::new("ip");
-            command.args(["netns", "exec", &self.namespace(host.name())]);
-            command.arg(program.get_program());
-        }
-        command.args(program.get_args());
+        let mut command = Command::new("ip");
+        command.args(["netns", "exec", &self.namespace(host.name())]);
+        command.arg(program.get_program()).args(program.get_args());
         command
     }
 
@@ -179,30 +143,19 @@ impl Lan {
     }
 
     fn port(&self, host: Host, how: &str) -> Result<()> {
-        match self.is_wired() {
-            true => {
-                ip(&format!("-n {} link set dev {} {how}", self.namespace("switch"), host.name()))
-            }
-            false => Ok(()),
-        }
+        ip(&format!("-n {} link set dev {} {how}", self.namespace("switch"), host.name()))
     }
 }
 
 impl Drop for Lan {
     fn drop(&mut self) {
-        if self.is_wired() {
-            for name in self.hosts.iter().map(|host| host.name()).chain(["switch"]) {
-                // It may never have been made.
-                let _ = ip(&format!("netns del {}", self.namespace(name)));
-            }
+        for name in self.hosts.iter().map(|host| host.name()).chain(["switch"]) {
+            // It may never have been made.
+            let _ = ip(&format!("netns del {}", self.namespace(name)));
         }
     }
 }
 
 fn ip(line: &str) -> Result<()> {
-    let output = Command::new("ip").args(line.split(' ')).output().context("starting ip")?;
-    if !output.status.success() {
-        bail!("ip {line}: {}", String::from_utf8_lossy(&output.stderr).trim());
-    }
-    Ok(())
+    run_checked(Command::new("ip").args(line.split(' ')))
 }

@@ -6,32 +6,25 @@
 //!
 //! A step that a test in `crates/holdfast/tests` already performs has no tutorial.
 
-mod ask;
-mod checker;
 mod clients;
 mod consistency;
 mod create;
-mod directories;
-mod example;
 mod fields;
-mod first_session;
 mod host_failures;
 mod hosts;
-mod link_failures;
 mod membership;
 mod no_fork;
 mod nutcracker;
 mod one_address;
 mod pools;
+mod redirections;
 mod replica_migration;
 mod replication;
-mod resharding;
 mod sandbox;
-mod segfault;
 mod sentinels;
 mod supervised;
 mod throughput;
-mod two_hosts;
+mod under_load;
 mod view;
 
 use crate::options::Options;
@@ -83,47 +76,21 @@ pub(crate) const ALL: &[Tutorial] = &[
     tutorial("host-failures", host_failures::run, "availability when hosts and nodes fail")
         .better(&["written after the last save"]),
     // Redis's is a script of its source, which Debian does not install.
-    tutorial(
-        "create-cluster-script",
-        directories::create_cluster,
-        "create-cluster start, create, stop, clean",
-    )
-    .not_on_redis(),
-    tutorial(
-        "directory-per-node",
-        directories::cluster_test,
-        "cluster-test, a directory for each server",
-    ),
+    tutorial("create-cluster-script", create::script, "the create-cluster script").not_on_redis(),
     tutorial("redis-trib-create", create::run, "redis-trib.rb create on one host")
         .better(&["hint"]),
-    tutorial("cli-redirections", first_session::run, "redis-cli -c -p 7000, set and get"),
-    // Redis's is a program in Ruby that is not installed.
-    tutorial("example-through-crash", example::run, "the example program, through a crash")
-        .not_on_redis(),
-    tutorial(
-        "check-detects-changes",
-        consistency::run,
-        "holdfast check detects a modified counter",
-    ),
-    tutorial("crash-under-check", segfault::run, "debug segfault under check").better(&["away"]),
+    tutorial("cli-redirections", redirections::run, "redis-cli -c follows MOVED and ASK"),
+    tutorial("check-detects-changes", consistency::run, "holdfast check detects a changed counter"),
+    tutorial("crash-under-check", under_load::crash, "DEBUG SEGFAULT under load").better(&["away"]),
     tutorial("cluster-nodes-fields", fields::run, "the fields of cluster nodes"),
-    tutorial("reshard-under-load", resharding::reshard, "reshard under load").better(&["answers"]),
-    tutorial("manual-migration", ask::run, "redis-cli -c follows ASK"),
+    tutorial("reshard-under-load", under_load::reshard, "an interactive reshard under load"),
     tutorial("add-replica", membership::replica, "add-node --slave"),
     tutorial("replica-migration", replica_migration::run, "replicas migrate"),
     tutorial("replicaof", replication::ways, "three ways to configure a replica"),
     tutorial("replication-info", replication::info, "the replication fields of INFO"),
-    tutorial(
-        "min-replicas",
-        link_failures::gates,
-        "commands rejected because of the replication state",
-    ),
-    tutorial(
-        "replication-heartbeats",
-        link_failures::beats,
-        "a busy primary or replica keeps the link",
-    )
-    .better(&["links lost", "warning"]),
+    tutorial("min-replicas", replication::rejections, "commands that replication rejects"),
+    tutorial("replication-heartbeats", replication::busy, "a busy server keeps its link")
+        .better(&["links lost"]),
     tutorial("three-sentinels", sentinels::three, "three Sentinels").better(&["copied"]),
     tutorial(
         "partitioned-primary",
@@ -160,7 +127,7 @@ fn facts(
     side: Program,
     options: &Options,
 ) -> Result<Vec<(&'static str, String)>> {
-    let mut sandbox = Sandbox::new(side, &options.ours, options.rounds as usize)?;
+    let mut sandbox = Sandbox::new(side, options.rounds as usize)?;
     let outcome = (tutorial.run)(&mut sandbox);
     let kept = tree::target_dir().join("systest").join(tutorial.name).join(side.name());
     if outcome.is_err() {

@@ -10,12 +10,12 @@
 mod libraries;
 mod runner;
 
-use super::sandbox::{PORTS, Sandbox, covered, until};
-use super::sentinels;
-use super::view::{linked, nodes, only_replica};
+use super::sandbox::{PORTS, Sandbox, until};
+use super::sentinels::{self, primary};
+use super::view::{linked, only_replica, owner, whole};
 use anyhow::{Context, Result, ensure};
 use libraries::{LIBRARIES, Library, Mode};
-use runner::Runner;
+use runner::{Runner, TAG};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use testkit::Program;
@@ -91,15 +91,13 @@ impl Scenario {
     }
 
     fn mark(&mut self) -> Result<()> {
-        self.runners.iter_mut().try_for_each(Runner::read)?;
-        self.runners.iter_mut().for_each(Runner::mark);
-        Ok(())
+        self.runners.iter_mut().try_for_each(Runner::mark)
     }
 
     /// Ends all. Jobs that come out behind the last one have been lost.
     fn end(&mut self, sandbox: &Sandbox, port: u16) -> Result<()> {
-        self.runners.iter_mut().for_each(Runner::close);
-        for runner in &self.runners {
+        for runner in &mut self.runners {
+            runner.close();
             let said = sandbox.query(port, &format!("-c lpush '{}jobs' 0", runner.key))?;
             ensure!(said.parse::<u64>().is_ok(), "the last job: {said}");
         }
@@ -138,28 +136,15 @@ fn by_sentinels(sandbox: &mut Sandbox, play: &mut Scenario) -> Result<()> {
     Ok(())
 }
 
-/// Where the Sentinels have the primary, when they agree.
-fn primary(sandbox: &Sandbox) -> Result<u16> {
-    let mut found = String::new();
-    until("the Sentinels agree", || {
-        let ask = |port| sandbox.query(port, "sentinel get-master-addr-by-name mymaster");
-        let [one, two, three] = sentinels::SENTINELS.map(ask);
-        found = one?;
-        Ok(found == two? && found == three?)
-    })?;
-    let port = found.lines().nth(1).with_context(|| format!("no primary: {found}"))?;
-    Ok(port.parse()?)
-}
-
 fn in_a_cluster(sandbox: &mut Sandbox, play: &mut Scenario) -> Result<()> {
     sandbox.cluster()?;
     let all: Vec<u16> = PORTS.collect();
     play.start(sandbox, Mode::Cluster, &all)?;
-    let first = owner(sandbox, all[0])?;
+    let first = owner(sandbox, all[0], TAG)?;
     let heir = only_replica(sandbox, first)?;
     play.mark()?;
     sandbox.expect(heir, "cluster failover", "OK")?;
-    until("the replica has taken over", || Ok(owner(sandbox, heir)? == heir))?;
+    until("the replica has taken over", || Ok(owner(sandbox, heir, TAG)? == heir))?;
     play.get_on("after CLUSTER FAILOVER", false)?;
     linked(sandbox, first)?;
     // Subscribers may use any node, so this continues until each subscriber's node has been killed.
@@ -181,13 +166,6 @@ fn in_a_cluster(sandbox: &mut Sandbox, play: &mut Scenario) -> Result<()> {
     play.end(sandbox, all[0])
 }
 
-/// Who owns the slot of all keys, as a node sees it.
-fn owner(sandbox: &Sandbox, at: u16) -> Result<u16> {
-    let slot = sandbox.query(at, &format!("cluster keyslot '{}'", runner::TAG))?.parse()?;
-    let owner = nodes(sandbox, at)?.into_iter().find(|node| node.is("master") && node.has(slot));
-    Ok(owner.context("nobody has the slot")?.port)
-}
-
 fn listens(sandbox: &Sandbox, port: u16, runner: &Runner) -> Result<bool> {
     let said = sandbox.query(port, &format!("pubsub numsub '{}news'", runner.key))?;
     let count = said.lines().nth(1).with_context(|| format!("PUBSUB NUMSUB: {said}"))?;
@@ -200,9 +178,8 @@ fn die(sandbox: &mut Sandbox, play: &mut Scenario, port: u16) -> Result<()> {
     sandbox.kill(port);
     play.get_on(&format!("after the death of {port}"), true)?;
     sandbox.serve_node(port, &[])?;
-    covered()?;
     // Its primary may be the next to die.
-    linked(sandbox, port)?;
+    whole(sandbox, PORTS)?;
     play.mark()?;
     play.get_on(&format!("after the return of {port}"), false)
 }

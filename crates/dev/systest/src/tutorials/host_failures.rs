@@ -1,215 +1,195 @@
 //! The availability of a two-host cluster while hosts and nodes fail and return.
+//!
+//! A host fails silently, as in a power cut: its processes are stopped, and killed only later.
 
+use super::hosts::{self, HOST_A, HOST_B, PORTS};
 use super::sandbox::{Sandbox, until};
-use super::two_hosts::{EACH, NODE_TIMEOUT, PORTS, TwoHosts, at};
-use crate::lan::Host;
+use super::view::{flagged, nodes, only_replica, owner, whole};
 use anyhow::{Context, Result, ensure};
-use std::time::Instant;
+use rustix::process::Signal;
+use std::time::{Duration, Instant};
 use testkit::Program;
 
+const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A key of each shard.
+const EACH: [&str; 3] = ["hello", "c", "foo"];
 /// Keys that are there from the beginning.
 const KEYS: usize = 300;
-/// Keys that are written after everybody saved.
+/// Keys that are written after all nodes have saved.
 const LATE: usize = 100;
-const DOWN: &str = "CLUSTERDOWN The cluster is down";
 
 pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
-    let mut hosts = TwoHosts::new(sandbox)?;
-    fill(&hosts, "key", KEYS)?;
-    lose_b(&mut hosts).context("host B is lost")?;
-    lose_a(&mut hosts).context("host A is lost")?;
-    lose_pair(&mut hosts).context("a primary and its replica are lost")?;
-    lose_single(&mut hosts).context("a primary without replica is lost")?;
-    cut_short(&mut hosts).context("the hosts are cut off each other for a moment")
+    hosts::six(sandbox)?;
+    hosts::make(sandbox)?;
+    fill(sandbox, "key", KEYS)?;
+    lose_b(sandbox).context("host B is lost")?;
+    lose_a(sandbox).context("host A is lost")?;
+    lose_pair(sandbox).context("a primary and its replica are lost")?;
+    lose_single(sandbox).context("a primary without replica is lost")?;
+    pause_b(sandbox).context("host B is silent for a moment")
 }
 
-/// Sets keys from anywhere, and waits until replicas have them.
-fn fill(hosts: &TwoHosts<'_>, name: &str, count: usize) -> Result<()> {
-    let cli = format!("{} -c", hosts.cli(6379));
-    let set = format!("seq 1 {count} | sed 's/.*/set {name}:& &/' | {cli}");
-    let (_, said) = hosts.sandbox.sh(&set)?;
+/// Sets keys in all shards, and waits until the replicas have them.
+fn fill(sandbox: &Sandbox, name: &str, count: usize) -> Result<()> {
+    let said =
+        sandbox.sh_ok(&format!("seq {count} | sed 's/.*/set {name}:& &/' | redis-cli -c"))?;
     let done = said.lines().filter(|line| *line == "OK").count();
     ensure!(done == count, "{done} of {count} keys are set: {said}");
-    hosts.replicated()
+    for key in EACH {
+        sandbox.wait_for(owner(sandbox, 6379, key)?, "wait 1 1000", "1")?;
+    }
+    Ok(())
 }
 
 /// How many of the keys can be read by way of a node.
-fn readable(hosts: &TwoHosts<'_>, port: u16, name: &str, count: usize) -> Result<usize> {
-    let cli = format!("{} -c", hosts.cli(port));
-    let (_, said) = hosts.sandbox.sh(&format!("seq 1 {count} | sed 's/^/get {name}:/' | {cli}"))?;
-    let values: Vec<&str> = said.lines().filter(|line| !line.starts_with("->")).collect();
-    Ok((1..=count).filter(|n| values.contains(&n.to_string().as_str())).count())
+fn readable(sandbox: &Sandbox, port: u16, name: &str, count: usize) -> Result<usize> {
+    let (_, said) =
+        sandbox.sh(&format!("seq -f 'get {name}:%.0f' {count} | redis-cli -c -p {port}"))?;
+    Ok((1..=count).filter(|n| said.lines().any(|line| line == n.to_string())).count())
 }
 
-/// Waits until all keys are read there: clients may be sent to a dead one for a moment.
-fn keys_are_there(hosts: &TwoHosts<'_>, port: u16) -> Result<()> {
-    until(&format!("all keys are read at {port}"), || {
-        Ok(readable(hosts, port, "key", KEYS)? == KEYS)
+/// Waits until all keys are read at these nodes: clients may be sent to a dead one for a moment.
+fn wait_for_keys(sandbox: &Sandbox, ports: &[u16]) -> Result<()> {
+    ports.iter().try_for_each(|port| {
+        until("all keys are read", || Ok(readable(sandbox, *port, "key", KEYS)? == KEYS))
     })
 }
 
-/// Simulates a power failure of a host.
-fn power_off(hosts: &mut TwoHosts<'_>, host: Host) -> Result<()> {
-    hosts.lan.unplug(host)?;
-    at(host).for_each(|port| hosts.sandbox.kill(port));
-    Ok(())
+fn save(sandbox: &Sandbox) -> Result<()> {
+    PORTS.into_iter().try_for_each(|port| sandbox.expect(port, "save", "OK"))
 }
 
-fn power_on(hosts: &mut TwoHosts<'_>, host: Host) -> Result<()> {
-    hosts.lan.plug(host)?;
-    at(host).try_for_each(|port| hosts.start(port))?;
-    hosts.whole()
-}
-
-/// Waits until these say that the cluster is down, and answer so.
-fn down(hosts: &TwoHosts<'_>, ports: &[u16]) -> Result<()> {
+/// Kills those of the nodes that still exist, starts all of them, and waits for the recovery.
+fn restart(sandbox: &mut Sandbox, ports: &[u16]) -> Result<()> {
     for port in ports {
-        until(&format!("{port} says that it is down"), || Ok(!hosts.is_ok(*port)?))?;
+        sandbox.kill(*port);
+    }
+    ports.iter().try_for_each(|port| hosts::serve(sandbox, *port, &[]))?;
+    whole(sandbox, PORTS)?;
+    wait_for_keys(sandbox, &[6379, 6384])
+}
+
+/// Waits until these nodes report that the cluster is down, and reject commands.
+fn wait_until_down(sandbox: &Sandbox, ports: &[u16]) -> Result<()> {
+    for port in ports {
+        sandbox.wait_for(*port, "cluster info", "cluster_state:fail")?;
         for key in EACH {
-            let said = hosts.query(*port, &format!("get {key}"))?;
-            ensure!(said == DOWN, "{port}, get {key}: {said}");
+            sandbox.expect(*port, &format!("get {key}"), "CLUSTERDOWN The cluster is down")?;
         }
     }
     Ok(())
+}
+
+fn write_to_owners(sandbox: &Sandbox, at: u16, keys: &[&str]) -> Result<()> {
+    let set = |key: &&str| sandbox.expect(owner(sandbox, at, key)?, &format!("set {key} 1"), "OK");
+    keys.iter().try_for_each(set)
 }
 
 /// B has one of three primaries: its replica on A takes over.
-fn lose_b(hosts: &mut TwoHosts<'_>) -> Result<()> {
-    ensure!(hosts.owner(6379, "c")?.port == 6382, "6382 has not the middle slots");
-    power_off(hosts, Host::B)?;
-    until("6381 takes over", || Ok(hosts.query(6381, "role")?.starts_with("master")))?;
-    for port in at(Host::A) {
-        until("A goes on", || hosts.is_ok(port))?;
-        keys_are_there(hosts, port)?;
-    }
-    power_on(hosts, Host::B)?;
-    let role = hosts.query(6382, "role")?;
-    ensure!(role.starts_with("slave"), "6382 comes back as {role}");
-    keys_are_there(hosts, 6384)?;
-    hosts.sandbox.fact("B is lost", "6381 takes over");
-    // As it was before.
-    let said = hosts.query(6382, "cluster failover")?;
-    ensure!(said == "OK", "{said}");
-    until("6382 is the primary again", || Ok(hosts.owner(6379, "c")?.port == 6382))?;
-    hosts.whole()
+fn lose_b(sandbox: &mut Sandbox) -> Result<()> {
+    ensure!(owner(sandbox, 6379, "c")? == 6382, "6382 has not the middle slots");
+    sandbox.signal(&HOST_B, Signal::STOP);
+    sandbox.wait_for(6381, "role", "master")?;
+    // A client that is sent to a stopped process would hang.
+    sandbox.signal(&HOST_B, Signal::KILL);
+    wait_for_keys(sandbox, &HOST_A)?;
+    restart(sandbox, &HOST_B)?;
+    ensure!(sandbox.field(6382, "role")? == "slave", "6382 comes back as a primary");
+    // Restores the roles.
+    sandbox.expect(6382, "cluster failover", "OK")?;
+    until("6382 is the primary again", || Ok(owner(sandbox, 6379, "c")? == 6382))?;
+    whole(sandbox, PORTS)
 }
 
 /// Host A has two of three primaries, so no election can succeed without it.
-fn lose_a(hosts: &mut TwoHosts<'_>) -> Result<()> {
-    hosts.save()?;
-    fill(hosts, "late", LATE)?;
-    power_off(hosts, Host::A)?;
-    let b: Vec<u16> = at(Host::B).collect();
-    down(hosts, &b)?;
+fn lose_a(sandbox: &mut Sandbox) -> Result<()> {
+    save(sandbox)?;
+    fill(sandbox, "late", LATE)?;
+    sandbox.signal(&HOST_A, Signal::STOP);
+    wait_until_down(sandbox, &HOST_B)?;
     // Long enough for any election.
     let end = Instant::now() + 2 * NODE_TIMEOUT;
     while Instant::now() < end {
-        for port in &b {
-            let role = hosts.query(*port, "role")?;
-            let before = if *port == 6382 { "master" } else { "slave" };
-            ensure!(role.starts_with(before), "{port} has become {role}");
-            ensure!(!hosts.is_ok(*port)?, "{port} serves without a majority");
+        for (port, role) in HOST_B.into_iter().zip(["master", "slave", "slave"]) {
+            ensure!(sandbox.field(port, "role")? == role, "{port} is no longer a {role}");
+            let info = sandbox.query(port, "cluster info")?;
+            ensure!(!info.contains("cluster_state:ok"), "{port} serves without a majority");
         }
     }
-    hosts.sandbox.fact("A is lost", format!("{DOWN}, nobody takes over"));
-    power_on(hosts, Host::A)?;
-    for port in [6379, 6384] {
-        keys_are_there(hosts, port)?;
-    }
-    let late = readable(hosts, 6379, "late", LATE)?;
-    ensure!(late == LATE || hosts.sandbox.side == Program::Redis, "{late} of {LATE} are left");
-    hosts.sandbox.fact("written after the last save", late.to_string());
+    restart(sandbox, &HOST_A)?;
+    let late = readable(sandbox, 6379, "late", LATE)?;
+    ensure!(late == LATE || sandbox.side == Program::Redis, "{late} of {LATE} are left");
+    sandbox.fact("written after the last save", late.to_string());
     Ok(())
 }
 
-/// All but these two.
-fn others(pair: [u16; 2]) -> Vec<u16> {
-    PORTS.filter(|port| !pair.contains(port)).collect()
+/// Saves, and returns the primary of a key, its replica, and the other nodes.
+fn shard_of(sandbox: &Sandbox, key: &str) -> Result<(u16, u16, Vec<u16>)> {
+    save(sandbox)?;
+    let primary = owner(sandbox, 6379, key)?;
+    let replica = only_replica(sandbox, primary)?;
+    Ok((primary, replica, PORTS.filter(|port| ![primary, replica].contains(port)).collect()))
 }
 
-fn lose_pair(hosts: &mut TwoHosts<'_>) -> Result<()> {
-    hosts.save()?;
-    let (primary, replica) = hosts.pair("foo")?;
-    hosts.sandbox.kill(replica);
-    hosts.sandbox.kill(primary);
-    let left = others([primary, replica]);
-    down(hosts, &left)?;
-    let coverage = |hosts: &TwoHosts<'_>, value: &str| {
+fn lose_pair(sandbox: &mut Sandbox) -> Result<()> {
+    let (primary, replica, others) = shard_of(sandbox, "foo")?;
+    sandbox.kill(replica);
+    sandbox.kill(primary);
+    wait_until_down(sandbox, &others)?;
+    let coverage = |value: &str| {
         let line = format!("config set cluster-require-full-coverage {value}");
-        left.iter().try_for_each(|port| hosts.query(*port, &line).map(drop))
+        others.iter().try_for_each(|port| sandbox.expect(*port, &line, "OK"))
     };
-    coverage(hosts, "no")?;
-    // Its slots are still its own: nobody else may serve them.
-    let own = format!("MOVED 12182 {}", hosts.address(primary));
-    for port in &left {
-        until("the other slots are served", || hosts.is_ok(*port))?;
-        let said = hosts.query(*port, "get foo")?;
-        ensure!(said == own, "{port}, get foo: {said}");
+    coverage("no")?;
+    // The slots still belong to the dead primary: no other node may serve them.
+    let moved = format!("MOVED 12182 {}:{primary}", hosts::address(primary));
+    for port in &others {
+        sandbox.wait_for(*port, "cluster info", "cluster_state:ok")?;
+        sandbox.expect(*port, "get foo", &moved)?;
     }
-    for key in ["hello", "c"] {
-        let owner = hosts.owner(left[0], key)?.port;
-        let said = hosts.query(owner, &format!("set {key} 1"))?;
-        ensure!(said == "OK", "{key}: {said}");
-    }
-    hosts.sandbox.fact("a pair is lost", format!("{DOWN}; MOVED to the dead"));
-    coverage(hosts, "yes")?;
-    if hosts.sandbox.side == Program::Holdfast {
+    write_to_owners(sandbox, others[0], &["hello", "c"])?;
+    coverage("yes")?;
+    if sandbox.side == Program::Holdfast {
         // Redis re-evaluates the cluster state only on the next event.
-        down(hosts, &left)?;
+        wait_until_down(sandbox, &others)?;
     }
-    come_back(hosts, [primary, replica])
+    restart(sandbox, &[primary, replica])
 }
 
-fn come_back(hosts: &mut TwoHosts<'_>, pair: [u16; 2]) -> Result<()> {
-    pair.into_iter().try_for_each(|port| hosts.start(port))?;
-    hosts.whole()?;
-    keys_are_there(hosts, 6379)
-}
-
-fn lose_single(hosts: &mut TwoHosts<'_>) -> Result<()> {
-    hosts.save()?;
-    let (primary, replica) = hosts.pair("c")?;
-    hosts.sandbox.kill(replica);
-    let left = others([primary, replica]);
-    for port in &left {
-        until("the replica's end is known", || {
-            Ok(hosts.nodes(*port)?.iter().any(|node| node.port == replica && node.is("fail")))
-        })?;
-        ensure!(hosts.is_ok(*port)?, "{port} is down for a replica's end");
+fn lose_single(sandbox: &mut Sandbox) -> Result<()> {
+    let (primary, replica, others) = shard_of(sandbox, "c")?;
+    sandbox.kill(replica);
+    flagged(sandbox, &others, replica, "slave,fail")?;
+    for port in &others {
+        let info = sandbox.query(*port, "cluster info")?;
+        ensure!(info.contains("cluster_state:ok"), "{port} is down for the loss of a replica");
     }
-    hosts.sandbox.kill(primary);
-    down(hosts, &left)?;
-    hosts.sandbox.fact("one without replica is lost", DOWN);
-    come_back(hosts, [primary, replica])
+    sandbox.kill(primary);
+    wait_until_down(sandbox, &others)?;
+    restart(sandbox, &[primary, replica])
 }
 
-/// Roles and epochs as all see them.
-fn order(hosts: &TwoHosts<'_>) -> Result<Vec<(u16, u16, u64, String)>> {
-    let mut order = Vec::new();
-    for port in PORTS {
-        for node in hosts.nodes(port)? {
-            let role = if node.is("master") { "master" } else { "slave" };
-            order.push((port, node.port, node.epoch, role.to_string()));
+/// Half of the node timeout must change no role and no epoch.
+fn pause_b(sandbox: &Sandbox) -> Result<()> {
+    let roles = || {
+        let mut all = Vec::new();
+        for port in PORTS {
+            let nodes = nodes(sandbox, port)?.into_iter();
+            all.extend(nodes.map(|node| (port, node.port, node.epoch, node.is("master"))));
         }
-    }
-    order.sort();
-    Ok(order)
-}
-
-fn cut_short(hosts: &mut TwoHosts<'_>) -> Result<()> {
-    let before = order(hosts)?;
-    hosts.cut(NODE_TIMEOUT / 2)?;
+        all.sort();
+        anyhow::Ok(all)
+    };
+    let before = roles()?;
+    sandbox.signal(&HOST_B, Signal::STOP);
+    std::thread::sleep(NODE_TIMEOUT / 2);
+    sandbox.signal(&HOST_B, Signal::CONT);
     // Long enough for any failure detection to have taken effect.
     let end = Instant::now() + NODE_TIMEOUT;
     while Instant::now() < end {
-        let now = order(hosts)?;
+        let now = roles()?;
         ensure!(now == before, "{before:?} has become {now:?}");
     }
-    hosts.whole()?;
-    for key in EACH {
-        let said = hosts.query(hosts.owner(6379, key)?.port, &format!("set {key} 1"))?;
-        ensure!(said == "OK", "{key}: {said}");
-    }
-    hosts.sandbox.fact("cut for half of node-timeout", "as before");
-    Ok(())
+    whole(sandbox, PORTS)?;
+    write_to_owners(sandbox, 6379, &EACH)
 }

@@ -1,17 +1,11 @@
 //! Replicas join a cluster, with `add-node` and with CLUSTER REPLICATE.
 
-use super::sandbox::{PORTS, Sandbox, until};
+use super::sandbox::{Sandbox, until};
 use super::view::{nodes, replicas};
 use anyhow::{Result, ensure};
 
 pub(super) fn replica(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
-    for port in PORTS {
-        until("all know all", || {
-            let nodes = nodes(sandbox, port)?;
-            Ok(nodes.iter().filter(|node| node.is("slave")).count() == 3)
-        })?;
-    }
     for port in [7006, 7007, 7008] {
         sandbox.serve_node(port, &[])?;
     }
@@ -22,10 +16,7 @@ pub(super) fn replica(sandbox: &mut Sandbox) -> Result<()> {
         &format!("{add} --master-id {nobody} 127.0.0.1:7006 127.0.0.1:7000"),
         &format!("[ERR] No such master ID {nobody}"),
     )?;
-    ensure!(
-        sandbox.query(7006, "cluster nodes")?.lines().count() == 1,
-        "it has joined all the same"
-    );
+    ensure!(nodes(sandbox, 7006)?.len() == 1, "7006 has joined all the same");
     let said = sandbox.trib_succeeds(
         &format!("{add} 127.0.0.1:7006 127.0.0.1:7000"),
         "Automatically selected master",
@@ -42,12 +33,10 @@ pub(super) fn replica(sandbox: &mut Sandbox) -> Result<()> {
 }
 
 /// A node with slots cannot be made a replica; one without can, and then `grep` finds it.
-fn by_hand(sandbox: &mut Sandbox, chosen: &str) -> Result<()> {
+fn by_hand(sandbox: &Sandbox, chosen: &str) -> Result<()> {
     let replicate = format!("cluster replicate {chosen}");
-    let said = sandbox.query(7000, &replicate)?;
-    let must = "ERR To set a master the node must be empty and without assigned slots.";
-    ensure!(said == must, "{said}");
-    sandbox.fact("replicate with slots", said);
+    let error = "ERR To set a master the node must be empty and without assigned slots.";
+    sandbox.expect(7000, &replicate, error)?;
     let added = "[OK] New node added correctly.";
     sandbox.trib_succeeds("add-node 127.0.0.1:7008 127.0.0.1:7000", added)?;
     // The node must know its new primary first.
@@ -58,7 +47,5 @@ fn by_hand(sandbox: &mut Sandbox, chosen: &str) -> Result<()> {
         let has = |port: &str| lines.lines().any(|line| line.contains(port));
         // Its first one, the one that was added, this one, and maybe the one that chose by itself.
         Ok(has(":7007@") && has(":7008@") && [3, 4].contains(&lines.lines().count()))
-    })?;
-    sandbox.fact("replicate without slots", "OK");
-    Ok(())
+    })
 }

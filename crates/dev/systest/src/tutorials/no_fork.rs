@@ -2,12 +2,11 @@
 //! that may have 1.3 times what its data takes.
 
 use super::sandbox::{Sandbox, until};
+use crate::soak::pace;
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use testkit::connection::Connection;
 use testkit::{Program, with_load};
 
@@ -82,19 +81,10 @@ fn rewritten(sandbox: &Sandbox) -> Result<()> {
 
 /// The longest wait of a client that writes all the while.
 fn under_writes(work: impl FnOnce() -> Result<()>) -> Result<Duration> {
-    let writer = |stop: &AtomicBool| {
-        let (mut client, mut longest) = (Connection::open(PORT)?, Duration::ZERO);
-        let mut written = 0u64;
-        while !stop.load(Relaxed) {
-            let sent = Instant::now();
-            client.query(&format!("SET key:{} {written:0300}", written * 7919 % 1_000_000))?;
-            longest = longest.max(sent.elapsed());
-            written += 1;
-            thread::sleep(Duration::from_micros(200));
-        }
-        Ok(longest)
-    };
-    Ok(with_load(writer, work)?.0)
+    let mut client = Connection::open(PORT)?;
+    let set =
+        |n: u64| client.query(&format!("SET key:{} {n:0300}", n * 7919 % 1_000_000)).map(drop);
+    Ok(with_load(|stop| pace(5000, 1, stop, set), work)?.0.longest)
 }
 
 /// A cgroup with a memory limit.

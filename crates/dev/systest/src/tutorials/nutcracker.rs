@@ -8,7 +8,7 @@ use std::fs;
 use std::io::Read;
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::PathBuf;
-use testkit::Daemon;
+use testkit::{Daemon, holdfast_command, run_checked};
 
 const INIT: &str = include_str!("nutcracker/init.sh");
 /// The ports of the installed file: of its pool and of that one's server.
@@ -17,7 +17,7 @@ const SERVER: u16 = 6379;
 pub(super) const STATS: u16 = 22222;
 
 pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
-    sandbox.settings()?;
+    run_checked(holdfast_command(&["install", "--prefix"]).arg(sandbox.path("prefix")))?;
     let good = fs::read_to_string(sandbox.path("prefix/share/nutcracker.yml"))?;
     fs::write(sandbox.path("bad.yml"), good.replace("6379:1", "6379"))?;
     fs::write(sandbox.path("nutcracker.yml"), good)?;

@@ -3,10 +3,10 @@
 
 use super::sandbox::{Sandbox, free, until};
 use super::view::node;
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, ensure};
 use std::fs::{self, File};
-use std::thread;
-use testkit::Program;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use testkit::{Program, with_load};
 
 const PROXY: u16 = 6379;
 const COUNTERS: usize = 1000;
@@ -24,15 +24,16 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     raise(sandbox, 1)?;
     let id = sandbox.query(7000, "cluster myid")?;
     let line = format!("reshard 127.0.0.1:7000 --from all --to {id} --slots 2000 --yes");
-    let mut rounds = 1;
-    thread::scope(|scope| {
-        let tool = scope.spawn(|| sandbox.trib_succeeds(&line, "Ready to move 2000 slots."));
-        while !tool.is_finished() {
+    let load = |stop: &AtomicBool| {
+        let mut rounds = 1;
+        while !stop.load(Relaxed) {
             rounds += 1;
             raise(sandbox, rounds)?;
         }
-        tool.join().map_err(|_| anyhow!("the tool's thread failed"))?
-    })?;
+        Ok(rounds)
+    };
+    let (rounds, _) =
+        with_load(load, || sandbox.trib_succeeds(&line, "Ready to move 2000 slots."))?;
     until("the slots have moved", || Ok(node(sandbox, 7000, 7000)?.size() == 7461))?;
     raise(sandbox, rounds + 1)?;
     let mut redirected = 0;

@@ -1,7 +1,7 @@
 //! A replica moves to a primary that has lost its last one.
 
 use super::sandbox::{Sandbox, until};
-use super::view::{linked, nodes, only_replica, replicas};
+use super::view::{flagged, linked, nodes, only_replica, replicas};
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
 
@@ -18,10 +18,8 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     set(sandbox, &alive, "cluster-allow-replica-migration no")?;
     set(sandbox, &alive, "cluster-migration-barrier 1")?;
     stays(sandbox, 7001).context("when it is not allowed")?;
-    sandbox.fact("barrier 2; not allowed", "stay");
     set(sandbox, &alive, "cluster-allow-replica-migration yes")?;
     until("a replica of 7000 follows 7001", || Ok(counts(sandbox)? == [1, 1, 1]))?;
-    sandbox.fact("barrier 1", "one of two goes to the orphan");
 
     // The one that was lost comes back to where it was, and 7000 gets three.
     sandbox.serve_node(first, &[])?;
@@ -35,7 +33,6 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     until("7002 knows, too", || {
         Ok(replicas(sandbox, 7002)?.iter().any(|port| before.contains(port)))
     })?;
-    sandbox.fact("three, two and none", "the primary with most gives one");
     for port in alive {
         if nodes(sandbox, port)?.iter().any(|node| node.is("myself") && node.is("slave")) {
             linked(sandbox, port)?;
@@ -60,12 +57,7 @@ fn orphan(sandbox: &mut Sandbox, alive: &mut Vec<u16>, port: u16) -> Result<u16>
     let own = only_replica(sandbox, port)?;
     sandbox.kill(own);
     alive.retain(|port| *port != own);
-    for port in &*alive {
-        until("the replica's end is known", || {
-            let nodes = nodes(sandbox, *port)?;
-            Ok(nodes.iter().any(|node| node.port == own && node.is("fail")))
-        })?;
-    }
+    flagged(sandbox, alive, own, "slave,fail")?;
     Ok(own)
 }
 

@@ -1,56 +1,37 @@
-//! The ways to configure a replica, and the replication fields of INFO.
+//! The ways to configure a replica, the replication fields of INFO, the commands that replication
+//! rejects, and the link of a busy server.
 
 use super::sandbox::{Sandbox, until};
 use super::view::linked;
 use anyhow::{Result, ensure};
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use rustix::process::Signal;
 use std::time::{Duration, Instant};
+use testkit::Program;
 
-/// The primary's port, and the first of its replicas'.
 const PRIMARY: u16 = 6379;
+const REPLICA: u16 = 6380;
+/// Keys that KEYS has to go over: seconds of work for a server that does it in one go.
+const KEYS: u32 = 5_000_000;
 
 pub(super) fn ways(sandbox: &mut Sandbox) -> Result<()> {
+    let slaveof = "slaveof 127.0.0.1 6379";
     sandbox.serve(PRIMARY, &[])?;
-    sandbox.query(PRIMARY, "set key one")?;
-    sandbox.serve(6380, &[])?;
-    let mut said = vec![sandbox.query(6380, "slaveof 127.0.0.1 6379")?];
-    linked(sandbox, 6380)?;
-    said.push(sandbox.query(6380, "get key")?);
-    said.push(sandbox.query(6380, "slaveof 127.0.0.1 6379")?);
+    sandbox.expect(PRIMARY, "set key one", "OK")?;
+    sandbox.serve(REPLICA, &[])?;
+    sandbox.expect(REPLICA, slaveof, "OK")?;
     sandbox.serve_replica(6381, PRIMARY, &[])?;
-    std::fs::write(sandbox.path("slave.conf"), "slaveof 127.0.0.1 6379\n")?;
-    let file = sandbox.path("slave.conf").display().to_string();
-    sandbox.serve_with(sandbox.side, 6382, Some(&file), &[])?;
-    linked(sandbox, 6382)?;
-    for port in [6381, 6382] {
-        said.push(sandbox.query(port, "get key")?);
+    std::fs::write(sandbox.path("slave.conf"), slaveof)?;
+    sandbox.serve_with(sandbox.side, 6382, Some("../slave.conf"), &[])?;
+    for port in [REPLICA, 6381, 6382] {
+        linked(sandbox, port)?;
+        sandbox.expect(port, "get key", "one")?;
     }
-    said.push(sandbox.query(6380, "slaveof no one")?);
-    said.push(sandbox.query(6380, "get key")?);
-    said.push(sandbox.field(6380, "role")?);
-    let wanted = [
-        "OK",
-        "one",
-        "OK Already connected to specified master",
-        "one",
-        "one",
-        "OK",
-        "one",
-        "master",
-    ];
-    ensure!(said == wanted, "{said:?}");
-    sandbox.query(PRIMARY, "config set requirepass secret")?;
-    sandbox.serve(6383, &["--slaveof", "127.0.0.1", "6379", "--masterauth", "wrong"])?;
-    let refused = "Unable to AUTH to MASTER: -WRONGPASS";
-    until("the log names the password", || Ok(sandbox.log(6383)?.contains(refused)))?;
-    sandbox.query(6383, "config set masterauth secret")?;
-    linked(sandbox, 6383)?;
+    sandbox.expect(REPLICA, slaveof, "OK Already connected to specified master")?;
+    sandbox.expect(REPLICA, "slaveof no one", "OK")?;
+    sandbox.expect(REPLICA, "get key", "one")?;
+    ensure!(sandbox.field(REPLICA, "role")? == "master", "the replica is not promoted");
     sandbox.serve(6384, &["--cluster-enabled", "yes"])?;
-    let cluster = sandbox.query(6384, "slaveof 127.0.0.1 6379")?;
-    ensure!(cluster == "ERR REPLICAOF not allowed in cluster mode.", "{cluster}");
-    sandbox.fact("said", said.join(", "));
-    Ok(())
+    sandbox.expect(6384, slaveof, "ERR REPLICAOF not allowed in cluster mode.")
 }
 
 pub(super) fn info(sandbox: &mut Sandbox) -> Result<()> {
@@ -82,8 +63,6 @@ pub(super) fn info(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.fact("replica", replica);
     sandbox.query(PRIMARY, "config set min-slaves-to-write 1")?;
     sandbox.fact("good", sandbox.field(PRIMARY, "min_slaves_good_slaves")?);
-    let beats = heartbeats()?;
-    ensure!((9.0..=11.5).contains(&beats), "PINGs are {beats:.1} s apart");
     sandbox.kill(PRIMARY);
     until("the link is down", || Ok(sandbox.field(6380, "master_link_status")? == "down"))?;
     let since = sandbox.field(6380, "master_link_down_since_seconds")?;
@@ -91,41 +70,56 @@ pub(super) fn info(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-/// Connects as a replica, and returns the seconds between two PINGs of the replication stream.
-fn heartbeats() -> Result<f64> {
-    let mut stream = TcpStream::connect(("127.0.0.1", PRIMARY))?;
-    stream.set_read_timeout(Some(Duration::from_secs(25)))?;
-    let (mut seen, mut bytes, mut first) = (Vec::new(), [0; 4096], None);
-    stream.write_all(b"REPLCONF listening-port 1\r\n")?;
-    ensure!(
-        testkit::retry_interrupted(|| stream.read(&mut bytes))? == b"+OK\r\n".len(),
-        "REPLCONF is refused"
-    );
-    stream.write_all(b"PSYNC ? -1\r\n")?;
-    let end = Instant::now() + Duration::from_secs(60);
-    loop {
-        ensure!(Instant::now() < end, "no two PINGs within a minute");
-        let n = testkit::retry_interrupted(|| stream.read(&mut bytes))?;
-        ensure!(n > 0, "the primary ended the link");
-        seen.extend_from_slice(&bytes[..n]);
-        let ping = b"*1\r\n$4\r\nping\r\n";
-        if seen.windows(ping.len()).any(|window| window.eq_ignore_ascii_case(ping)) {
-            seen.clear();
-            match first {
-                None => first = Some(Instant::now()),
-                Some(first) => return Ok(first.elapsed().as_secs_f64()),
-            }
-        }
-        // The primary disconnects a replica that sends no ACKs.
-        stream.write_all(b"*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$1\r\n0\r\n")?;
+pub(super) fn rejections(sandbox: &mut Sandbox) -> Result<()> {
+    let too_few = "NOREPLICAS Not enough good replicas to write.";
+    sandbox.serve(PRIMARY, &["--min-slaves-to-write", "2", "--min-slaves-max-lag", "8"])?;
+    sandbox.expect(PRIMARY, "set key 1", too_few)?;
+    for port in [REPLICA, 6381] {
+        sandbox.serve_replica(port, PRIMARY, &["--slave-serve-stale-data", "no"])?;
     }
+    sandbox.wait_for(PRIMARY, "info replication", "min_slaves_good_slaves:2")?;
+    sandbox.expect(PRIMARY, "set key 1", "OK")?;
+    let began = Instant::now();
+    sandbox.signal(&[6381], Signal::STOP);
+    sandbox.wait_for(PRIMARY, "set key 2", too_few)?;
+    let took = began.elapsed();
+    ensure!(took < Duration::from_millis(10_500), "refused after {took:?} only");
+    sandbox.expect(PRIMARY, "get key", "2")?;
+    sandbox.signal(&[6381], Signal::CONT);
+    sandbox.wait_for(PRIMARY, "set key 3", "OK")?;
+    sandbox.wait_for(REPLICA, "get key", "3")?;
+    sandbox.expect(
+        REPLICA,
+        "set key 4",
+        "READONLY You can't write against a read only replica.",
+    )?;
+    sandbox.kill(PRIMARY);
+    sandbox.wait_for(REPLICA, "info replication", "master_link_status:down")?;
+    let down = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
+    sandbox.expect(REPLICA, "get key", down)?;
+    sandbox.expect(REPLICA, "slaveof no one", "OK")?;
+    sandbox.expect(REPLICA, "get key", "3")
 }
 
-/// Waits until all servers have the same replication offset.
-pub(super) fn level(sandbox: &Sandbox, ports: &[u16]) -> Result<()> {
-    until("all are level", || {
-        let offset = |port: &u16| sandbox.field(*port, "master_repl_offset");
-        let offsets: Vec<String> = ports.iter().map(offset).collect::<Result<_>>()?;
-        Ok(offsets.iter().all(|offset| *offset == offsets[0]))
-    })
+pub(super) fn busy(sandbox: &mut Sandbox) -> Result<()> {
+    let both = "--repl-timeout 5 --repl-ping-slave-period 1 --enable-debug-command yes";
+    let both: Vec<&str> = both.split(' ').chain(["--save", ""]).collect();
+    sandbox.serve(PRIMARY, &both)?;
+    sandbox.query(PRIMARY, &format!("debug populate {KEYS}"))?;
+    sandbox.serve_replica(REPLICA, PRIMARY, &both)?;
+    for port in [REPLICA, REPLICA, PRIMARY, PRIMARY] {
+        sandbox.sh(&format!("redis-cli -p {port} keys '*' > /dev/null"))?;
+    }
+    let quiet = Instant::now() + Duration::from_secs(6);
+    while Instant::now() < quiet {
+        let status = sandbox.field(REPLICA, "master_link_status")?;
+        ensure!(status == "up" || sandbox.side == Program::Redis, "the link is {status}");
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    let full = sandbox.field(PRIMARY, "sync_full")?;
+    let partial = sandbox.field(PRIMARY, "sync_partial_ok")?;
+    let lost = full.parse::<u32>()? + partial.parse::<u32>()? - 1;
+    ensure!(lost == 0 || sandbox.side == Program::Redis, "the link was lost {lost} times");
+    sandbox.fact("links lost", lost.to_string());
+    Ok(())
 }

@@ -1,15 +1,16 @@
 //! The environment of a tutorial: a directory, the programs under their Redis names, and servers
 //! on the tutorial's ports.
 
-use super::view::linked;
+use super::view::{linked, whole};
 use anyhow::{Context, Result, ensure};
+use rustix::process::Signal;
 use std::ffi::OsString;
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use testkit::connection::{Connection, field};
-use testkit::{Process, Program, Pty, TestDir, run_checked};
+use testkit::connection::field;
+use testkit::{Process, Program, Pty, TestDir, holdfast, run_checked};
 
 pub(crate) use testkit::try_wait_until as until;
 
@@ -31,8 +32,6 @@ pub(crate) const PORTS: std::ops::Range<u16> = 7000..7006;
 /// A tutorial's environment. Dropping it stops its processes.
 pub(crate) struct Sandbox {
     pub(crate) side: Program,
-    /// The `holdfast` binary.
-    pub(crate) ours: PathBuf,
     /// How often to measure.
     pub(crate) rounds: usize,
     /// What the tutorial found, for the comparison.
@@ -43,14 +42,14 @@ pub(crate) struct Sandbox {
 
 impl Sandbox {
     /// An empty sandbox.
-    pub(crate) fn new(side: Program, ours: &Path, rounds: usize) -> Result<Self> {
+    pub(crate) fn new(side: Program, rounds: usize) -> Result<Self> {
         let dir = TestDir::new();
         fs::create_dir(dir.file("bin"))?;
         for name in NAMES {
-            std::os::unix::fs::symlink(ours, dir.file("bin").join(name))?;
+            std::os::unix::fs::symlink(holdfast(), dir.file("bin").join(name))?;
         }
         let (facts, servers) = (Vec::new(), Vec::new());
-        Ok(Self { side, ours: ours.to_path_buf(), rounds, facts, dir, servers })
+        Ok(Self { side, rounds, facts, dir, servers })
     }
 
     /// Records a fact, which must be equal on Holdfast and Redis unless the tutorial exempts it.
@@ -66,14 +65,6 @@ impl Sandbox {
         };
         command.current_dir(self.dir.data());
         command
-    }
-
-    /// The redis-cli programs that are tried on this side.
-    pub(crate) fn clients(&self) -> &'static [Program] {
-        match self.side {
-            Program::Holdfast => &[Program::Redis, Program::Holdfast],
-            _ => &[Program::Redis],
-        }
     }
 
     /// The `PATH` by which the names lead to the programs of this side.
@@ -96,20 +87,11 @@ impl Sandbox {
         Pty::spawn(command)
     }
 
-    /// The redis-cli of one side, on a terminal.
-    pub(crate) fn cli(&self, side: Program, arguments: &[&str]) -> Result<Pty> {
-        let mut command = self.program(side, "redis-cli");
-        command.args(arguments);
-        Pty::spawn(command)
-    }
-
     /// Copies the tutorial's directory to `to`, replacing an earlier copy.
     pub(crate) fn keep(&self, to: &Path) -> Result<()> {
         let _ = fs::remove_dir_all(to);
         fs::create_dir_all(to)?;
-        let status = Command::new("cp").arg("-r").arg(self.path(".")).arg(to).status()?;
-        ensure!(status.success(), "copying to {}: {status}", to.display());
-        Ok(())
+        run_checked(Command::new("cp").arg("-r").arg(self.path(".")).arg(to))
     }
 
     /// A path in the tutorial's directory.
@@ -146,33 +128,18 @@ impl Sandbox {
         }
     }
 
-    /// Runs redis-trib.rb, and returns its exit status and output.
-    pub(crate) fn run_trib(&self, line: &str) -> Result<(i32, String)> {
-        self.sh(&self.trib(line))
-    }
-
     /// Runs redis-trib.rb, which must succeed and print `text`.
     pub(crate) fn trib_succeeds(&self, line: &str, text: &str) -> Result<String> {
-        let (code, said) = self.run_trib(line)?;
+        let (code, said) = self.sh(&self.trib(line))?;
         ensure!(code == 0 && said.contains(text), "{line}: rc {code}, no {text:?} in: {said}");
         Ok(said)
     }
 
     /// Runs redis-trib.rb, which must fail and print `text`.
     pub(crate) fn trib_fails(&self, line: &str, text: &str) -> Result<String> {
-        let (code, said) = self.run_trib(line)?;
+        let (code, said) = self.sh(&self.trib(line))?;
         ensure!(code == 1 && said.contains(text), "{line}: rc {code}, no {text:?} in: {said}");
         Ok(said)
-    }
-
-    /// Installs, and copies our redis.conf here, with its pidfile here too.
-    pub(crate) fn settings(&self) -> Result<()> {
-        let mut command = Command::new(&self.ours);
-        run_checked(command.args(["install", "--prefix"]).arg(self.path("prefix")))?;
-        let text = fs::read_to_string(self.path("prefix/share/redis.conf"))?;
-        let here = format!("{}/", self.dir.data().display());
-        fs::write(self.path("redis.conf"), text.replace("/var/run/", &here))?;
-        Ok(())
     }
 
     /// Starts a server of this side and waits until it answers.
@@ -240,6 +207,13 @@ impl Sandbox {
         Ok(server.context("it was started")?.1.id())
     }
 
+    /// Sends a signal to the servers at these ports.
+    pub(crate) fn signal(&self, ports: &[u16], signal: Signal) {
+        for (_, process) in self.servers.iter().filter(|(port, _)| ports.contains(port)) {
+            process.signal(signal);
+        }
+    }
+
     /// What the server at a port has logged.
     pub(crate) fn log(&self, port: u16) -> Result<String> {
         Ok(fs::read_to_string(self.path(&port.to_string()).join("log"))?)
@@ -250,18 +224,11 @@ impl Sandbox {
         self.servers.retain(|(at, _)| *at != port);
     }
 
-    /// Starts six servers that are to be a cluster, with these directives as well.
-    pub(crate) fn six(&mut self, more: &[&str]) -> Result<()> {
-        for port in PORTS.flat_map(|port| [port, port + 10_000]) {
-            free(port)?;
-        }
-        PORTS.into_iter().try_for_each(|port| self.serve_node(port, more))
-    }
-
     /// Starts a server of a cluster, with these directives as well.
     pub(crate) fn serve_node(&mut self, port: u16, more: &[&str]) -> Result<()> {
         let directives = ["--cluster-enabled", "yes", "--cluster-node-timeout", "5000"];
-        self.serve(port, &[&directives[..], more].concat())
+        free(port + 10_000)?;
+        self.serve(port, &[&directives[..], &["--enable-debug-command", "local"], more].concat())
     }
 
     /// Starts a replica of the server at `primary`, and waits until it has that server's data.
@@ -272,31 +239,14 @@ impl Sandbox {
 
     /// Creates a six-node cluster without prompts.
     pub(crate) fn cluster(&mut self) -> Result<()> {
-        self.cluster_with(&[])
-    }
-
-    /// As [`Sandbox::cluster`], with more directives for each server.
-    pub(crate) fn cluster_with(&mut self, more: &[&str]) -> Result<()> {
-        self.six(more)?;
+        PORTS.into_iter().try_for_each(|port| self.serve_node(port, &[]))?;
         let mut command = self.program(self.side, "redis-cli");
         command.args(["--cluster", "create"]);
         command.args(PORTS.map(|port| format!("127.0.0.1:{port}")));
         command.args(["--cluster-replicas", "1", "--cluster-yes"]);
         run_checked(&mut command)?;
-        covered()
+        whole(self, PORTS)
     }
-}
-
-/// Waits until every node says that all slots are served.
-pub(crate) fn covered() -> Result<()> {
-    until("all slots are served", || {
-        let ok = |port| -> Result<bool> {
-            // While it loads, a replica does not say.
-            let info = Connection::open(port)?.query("CLUSTER INFO").unwrap_or_default();
-            Ok(info.contains("cluster_state:ok") && info.contains("cluster_slots_ok:16384"))
-        };
-        PORTS.map(ok).try_fold(true, |all, one| Ok(all && one?))
-    })
 }
 
 /// Accepts the plan of `create` on a terminal, waits for its success, and returns the plan.

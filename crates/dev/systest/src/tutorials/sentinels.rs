@@ -3,11 +3,18 @@
 use super::sandbox::{Sandbox, until};
 use anyhow::{Result, ensure};
 use std::fs;
+use testkit::try_until;
 
 const PRIMARY: u16 = 6379;
 /// The primary and its replicas.
 pub(super) const SERVERS: [u16; 3] = [PRIMARY, 6380, 6381];
 pub(super) const SENTINELS: [u16; 3] = [26379, 26380, 26381];
+/// The file of the first Sentinel.
+pub(super) const CONFIG: &str = "port 26379
+sentinel monitor mymaster 127.0.0.1 6379 2
+sentinel down-after-milliseconds mymaster 3000
+sentinel failover-timeout mymaster 10000
+";
 /// What a failover says, in this order.
 const EVENTS: [&str; 8] = [
     "+sdown master mymaster 127.0.0.1 6379",
@@ -25,11 +32,7 @@ pub(super) fn three(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.fact("quorum", sandbox.query(26379, "sentinel ckquorum mymaster")?);
     sandbox.fact("get", sandbox.query(26379, "get a")?);
     sandbox.kill(PRIMARY);
-    let hosts = |port| sandbox.query(port, "sentinel get-master-addr-by-name mymaster");
-    until("all name another primary", || {
-        let new = hosts(26379)?;
-        Ok(!new.ends_with("\n6379") && hosts(26380)? == new && hosts(26381)? == new)
-    })?;
+    until("all name another primary", || Ok(primary(sandbox)? != PRIMARY))?;
     until("one has led it", || {
         let logs = SENTINELS.map(|port| sandbox.log(port).unwrap_or_default());
         Ok(logs.iter().any(|log| is_told(log)))
@@ -46,24 +49,35 @@ pub(super) fn group(sandbox: &mut Sandbox) -> Result<()> {
         sandbox.serve(*port, &["--slaveof", "127.0.0.1", "6379"])?;
     }
     until("both follow", || Ok(sandbox.field(PRIMARY, "connected_slaves")? == "2"))?;
-    let text = "port 26379\nsentinel monitor mymaster 127.0.0.1 6379 2\n\
-                sentinel down-after-milliseconds mymaster 3000\n\
-                sentinel failover-timeout mymaster 10000\n";
-    fs::write(sandbox.path("sentinel-26379.conf"), text)?;
-    for port in &SENTINELS[1..] {
-        sandbox.sh(&format!("sed s/26379/{port}/ sentinel-26379.conf > sentinel-{port}.conf"))?;
-    }
     for port in SENTINELS {
+        let text = CONFIG.replace("26379", &port.to_string());
+        fs::write(sandbox.path(&format!("sentinel-{port}.conf")), text)?;
         watch(sandbox, port)?;
     }
-    let known = |sandbox: &Sandbox, port| -> Result<bool> {
-        let said = sandbox.query(port, "sentinel master mymaster")?;
-        Ok(said.contains("num-slaves\n2") && said.contains("num-other-sentinels\n2"))
-    };
-    for port in SENTINELS {
-        until("it knows all others", || known(sandbox, port))?;
-    }
-    Ok(())
+    complete(sandbox).map(drop)
+}
+
+/// Waits until the Sentinels agree on the primary, and returns its port.
+pub(super) fn primary(sandbox: &Sandbox) -> Result<u16> {
+    try_until("the Sentinels agree", || {
+        let [one, two, three] = SENTINELS.map(|port| {
+            let reply = sandbox.query(port, "sentinel get-master-addr-by-name mymaster").ok()?;
+            reply.lines().nth(1)?.parse().ok()
+        });
+        Ok(one.filter(|_| one == two && one == three))
+    })
+}
+
+/// Like [`primary`], once the primary has both replicas and each Sentinel knows all processes.
+pub(super) fn complete(sandbox: &Sandbox) -> Result<u16> {
+    try_until("the group is complete", || {
+        let primary = primary(sandbox)?;
+        let line =
+            format!("name=mymaster,status=ok,address=127.0.0.1:{primary},slaves=2,sentinels=3");
+        let knows_all = |port| sandbox.field(port, "master0").is_ok_and(|field| field == line);
+        let has_replicas = sandbox.field(primary, "connected_slaves")? == "2";
+        Ok((has_replicas && SENTINELS.into_iter().all(knows_all)).then_some(primary))
+    })
 }
 
 fn watch(sandbox: &mut Sandbox, port: u16) -> Result<()> {

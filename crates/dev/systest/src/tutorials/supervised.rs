@@ -1,6 +1,7 @@
 //! A supervisor restarts every killed process, including a primary without persistence.
 
 use super::sandbox::{Sandbox, until};
+use super::sentinels::{CONFIG, complete};
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
@@ -21,7 +22,7 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.spawn(SUPERVISOR, command)?;
     let played = play(sandbox);
     // On SIGTERM the supervisor stops its children; on SIGKILL it would not.
-    signal(sandbox.pid(SUPERVISOR)?, Signal::TERM)?;
+    sandbox.signal(&[SUPERVISOR], Signal::TERM);
     until("all have ended", || Ok(PORTS.iter().all(|(port, _)| process(sandbox, *port).is_err())))?;
     played
 }
@@ -45,57 +46,30 @@ fn prepare(sandbox: &Sandbox) -> Result<()> {
         let follow = if server == PORTS[0].0 { "" } else { "replicaof 127.0.0.1 6379\n" };
         let settings = format!("port {server}\nsave \"\"\nrepl-diskless-sync-delay 0\n{follow}");
         fs::write(sandbox.path(&format!("{server}.conf")), settings)?;
-        let settings = format!(
-            "port {sentinel}\nsentinel monitor mymaster 127.0.0.1 6379 2\n\
-             sentinel down-after-milliseconds mymaster 3000\n\
-             sentinel failover-timeout mymaster 10000\n"
-        );
+        let settings = CONFIG.replace("26379", &sentinel.to_string());
         fs::write(sandbox.path(&format!("{sentinel}.conf")), settings)?;
     }
     fs::write(sandbox.path("supervisord.conf"), text)?;
     Ok(())
 }
 
-fn signal(process: u32, signal: Signal) -> Result<()> {
-    let process = Pid::from_raw(process.cast_signed()).context("a process")?;
-    Ok(kill_process(process, signal)?)
-}
-
-fn process(sandbox: &Sandbox, port: u16) -> Result<u32> {
-    Ok(sandbox.field(port, "process_id")?.parse()?)
-}
-
-/// The primary, if all others follow it and all Sentinels know all of them.
-fn primary(sandbox: &Sandbox) -> Result<Option<u16>> {
-    let mut named = Vec::new();
-    for (_, sentinel) in PORTS {
-        let line = sandbox.field(sentinel, "master0")?;
-        let Some(hosts) = line.strip_prefix("name=mymaster,status=ok,address=127.0.0.1:") else {
-            return Ok(None);
-        };
-        named.push(hosts.strip_suffix(",slaves=2,sentinels=3").and_then(|at| at.parse().ok()));
-    }
-    let Some(primary) = named[0].filter(|_| named.iter().all(|port| *port == named[0])) else {
-        return Ok(None);
-    };
-    Ok((sandbox.field(primary, "connected_slaves")? == "2").then_some(primary))
+fn process(sandbox: &Sandbox, port: u16) -> Result<Pid> {
+    Pid::from_raw(sandbox.field(port, "process_id")?.parse()?).context("no process ID")
 }
 
 fn play(sandbox: &mut Sandbox) -> Result<()> {
-    until("all is well", || Ok(primary(sandbox)?.is_some()))?;
-    let first = primary(sandbox)?.context("it was there")?;
+    let first = complete(sandbox)?;
     sandbox.query(first, "set key value")?;
     until("the replicas have it", || Ok(sandbox.query(first, "wait 2 1000")? == "2"))?;
     for (server, sentinel) in PORTS {
         for port in [server, sentinel] {
             let old = process(sandbox, port)?;
-            signal(old, Signal::KILL)?;
+            kill_process(old, Signal::KILL)?;
             until("it is back", || Ok(process(sandbox, port).is_ok_and(|new| new != old)))?;
-            until("all is well again", || Ok(primary(sandbox)?.is_some()))?;
+            complete(sandbox)?;
         }
     }
-    let last = primary(sandbox)?.context("it was there")?;
-    let kept = sandbox.query(last, "get key")?;
+    let kept = sandbox.query(complete(sandbox)?, "get key")?;
     // Redis replicas discard their data when the primary restarts empty.
     ensure!(sandbox.side == Program::Redis || kept == "value", "the key is gone: {kept}");
     sandbox.fact("kept", kept);

@@ -11,6 +11,7 @@ use super::sandbox::Sandbox;
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
 use testkit::Program;
+use testkit::measured::median;
 
 const LINE: &[&str] = &["-c", "50", "-n", "100000", "-d", "256", "-t", "set,get", "-q"];
 /// The port that a line without one means.
@@ -64,12 +65,6 @@ fn rate(printed: &str, test: &str) -> Result<f64> {
     metric.with_context(|| format!("no figure for {test} in {printed:?}"))
 }
 
-fn median(metrics: &[f64]) -> f64 {
-    let mut sorted = metrics.to_vec();
-    sorted.sort_by(f64::total_cmp);
-    sorted[sorted.len() / 2]
-}
-
 fn judge(metrics: &Metrics) -> Result<()> {
     println!("{:<12} {:<5} {:>12} {:>12}  (medians)", "generator", "test", "holdfast", "redis");
     let mut short = Vec::new();
@@ -79,7 +74,7 @@ fn judge(metrics: &Metrics) -> Result<()> {
         {
             let of = |server: Program| {
                 let found = metrics.get(&(generator, server.name(), *test));
-                found.map(|metrics| median(metrics)).context("a server was not measured")
+                found.map(|metrics| median(metrics.clone())).context("a server was not measured")
             };
             let (ours, theirs) = (of(Program::Holdfast)?, of(Program::Redis)?);
             println!("{generator:<12} {test:<5} {ours:>12.0} {theirs:>12.0}");
@@ -106,7 +101,6 @@ mod tests {
             "SET: rps=0.0 (overall: nan)\r   \rSET: 81.50 requests per second, p50=1 msec\n";
         assert_eq!(rate(printed, "SET").unwrap(), 81.5);
         assert!(rate(printed, "GET").is_err());
-        assert_eq!(median(&[3.0, 1.0, 2.0]), 2.0);
     }
 
     #[test]

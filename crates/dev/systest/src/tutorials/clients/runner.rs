@@ -131,9 +131,13 @@ impl Runner {
     }
 
     /// Starts measuring progress and pauses from this point.
-    pub(super) fn mark(&mut self) {
+    pub(super) fn mark(&mut self) -> Result<()> {
+        self.read()?;
         self.mark = self.counters.iter().map(|counter| counter.last).max().unwrap_or(0);
-        self.counters.iter_mut().for_each(|counter| counter.longest = Duration::ZERO);
+        for counter in &mut self.counters {
+            counter.longest = Duration::ZERO;
+        }
+        Ok(())
     }
 
     /// The parts that make no progress. With `deaf`, the subscriber is exempt.
@@ -150,9 +154,9 @@ impl Runner {
 
     /// How long each part has stood still since the mark, in seconds; `-`: it still does.
     pub(super) fn pauses(&self) -> [String; 3] {
-        self.counters.each_ref().map(|counter| match counter.last > self.mark {
-            true => format!("{:.2}", counter.longest.as_secs_f64()),
-            false => String::from("-"),
+        self.counters.each_ref().map(|counter| {
+            let seconds = counter.longest.as_secs_f64();
+            if counter.last > self.mark { format!("{seconds:.2}") } else { String::from("-") }
         })
     }
 
