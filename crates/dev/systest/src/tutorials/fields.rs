@@ -87,7 +87,8 @@ fn check_fields(node: &Node) -> Result<()> {
     Ok(())
 }
 
-/// The source and the target each show an open slot only in their own line.
+/// The source and the target each show an open slot only in their own line. In Holdfast, so do
+/// their replicas.
 fn open(sandbox: &Sandbox, all: &[u16]) -> Result<()> {
     let (from, to) = (sandbox.query(7000, "cluster myid")?, sandbox.query(7001, "cluster myid")?);
     sandbox.query(7001, &format!("cluster setslot 866 importing {from}"))?;
@@ -96,6 +97,9 @@ fn open(sandbox: &Sandbox, all: &[u16]) -> Result<()> {
     let mut told = Vec::new();
     for port in PORTS {
         for node in nodes(sandbox, port)? {
+            if node.is("myself") && node.is("slave") {
+                continue;
+            }
             let open = node.slots.iter().filter(|word| word.starts_with('['));
             told.extend(open.map(|word| format!("{port} of {}: {word}", node.port)));
         }
