@@ -142,10 +142,22 @@ impl Run {
         Process::spawn_logged(command.args(options.split(' ')), &log)
     }
 
+    /// Starts a reshard, and returns once the source is migrating or the tool has ended.
     fn reshard(&self, round: &Round, options: &str) -> Result<Process> {
         let [from, to] = [round.source, round.target].map(|node| &self.cluster.nodes[node].id);
         let options = format!("--from {from} --to {to} --slots {} {options}", round.slots.len());
-        self.tool("reshard", round.target, &options)
+        let mut tool = self.tool("reshard", round.target, &options)?;
+        while tool.exit_status().is_none()
+            && !self.has_job(round.source)?
+            && !self.has_open_slot(round.source)
+        {
+            sleep(Duration::from_micros(200));
+        }
+        Ok(tool)
+    }
+
+    fn has_open_slot(&self, node: usize) -> bool {
+        self.cluster.ask(node, "CLUSTER NODES").is_ok_and(|view| view.contains('['))
     }
 
     /// Long enough for a node to be replaced.
@@ -269,7 +281,7 @@ impl Run {
                 }
             }
         }
-        let views = ends.map(|end| self.cluster.ask(end, "CLUSTER NODES").unwrap_or_default());
+        let is_hit = ends.iter().any(|end| self.has_open_slot(*end));
         if self.rng.below(3) == 0 {
             let mut first = self.tool("fix", round.bystander, "--yes")?;
             sleep(Duration::from_millis(self.rng.below(100) as u64));
@@ -288,7 +300,7 @@ impl Run {
             Ok(())
         })?;
         self.cluster.settle()?;
-        Ok(views.iter().any(|view| view.contains('[')))
+        Ok(is_hit)
     }
 }
 
@@ -301,7 +313,7 @@ impl Run {
             self.cluster.must(0, &format!("MSET{}", pairs.collect::<String>()))?;
         }
         let round = self.plan()?;
-        let (mut tool, started) = (self.start_job(&round)?, Instant::now());
+        let (mut tool, started) = (self.reshard(&round, "--yes")?, Instant::now());
         try_wait_until("the job ends", || Ok(!self.has_job(round.source)?))?;
         let duration = started.elapsed();
         ensure!(tool.try_wait()?.success(), "reshard has failed: {}", tool.log());
@@ -309,7 +321,7 @@ impl Run {
     }
 
     fn atomic(&mut self, round: &Round, fault: Fault, delay: Duration) -> Result<bool> {
-        let mut tool = self.start_job(round)?;
+        let mut tool = self.reshard(round, "--yes")?;
         sleep(delay);
         let is_hit = self.has_job(round.source)?;
         match round.victim(fault) {
@@ -344,15 +356,6 @@ impl Run {
             })?;
         }
         Ok(is_hit)
-    }
-
-    /// Starts the tool, and returns once the source lists the job or the tool has ended.
-    fn start_job(&self, round: &Round) -> Result<Process> {
-        let mut tool = self.reshard(round, "--yes")?;
-        while tool.exit_status().is_none() && !self.has_job(round.source)? {
-            sleep(Duration::from_micros(200));
-        }
-        Ok(tool)
     }
 
     fn has_job(&self, node: usize) -> Result<bool> {
