@@ -7,7 +7,7 @@ mod report;
 use crate::lossless::error::{Error, Result};
 use client::Address;
 use client::info::address;
-use recovery::{Choices, Plan, Server, Step};
+use recovery::{Action, Choices, Plan, Server, Step};
 use serde_json::json;
 use std::io::{BufRead, Write};
 use std::time::Duration;
@@ -141,7 +141,15 @@ impl Recovery<'_> {
             return Ok(());
         }
         let name = survey::name(keep);
-        Err(Error::Refused(format!("{name} is no running server of a shard that is down.")))
+        let down = plan.shards.iter().filter(|shard| shard.action != Action::Complete);
+        let copies = down.flat_map(|shard| &shard.copies);
+        let copies: Vec<String> = copies.map(|index| nodes[*index].name()).collect();
+        let next = if copies.is_empty() {
+            "No shard is down.".into()
+        } else {
+            format!("Choose one of {}.", copies.join(", "))
+        };
+        Err(Error::Refused(format!("{name} is no running server of a shard that is down. {next}")))
     }
 
     /// The servers of the deployment, and those that only their records or the operator name. A

@@ -45,8 +45,9 @@ pub(super) fn shards_without_servers(deployment: &Deployment) -> Vec<String> {
         shards.filter(|shard| shard.servers().all(|index| deployment.nodes[index].is_down()));
     let sentence = |name| {
         format!(
-            "Shard {name} has no running server that the cluster knows. If it has forgotten one, \
-             add that with CLUSTER MEET. If all are gone for good, holdfast cluster fix \
+            "Shard {name} has no running server that the cluster knows. Start one first if you \
+             can, and add it with CLUSTER MEET if the cluster has forgotten it: a recovery may \
+             give up these servers for good. If all are gone, holdfast cluster fix \
              --fix-with-unreachable-masters assigns its slots again, without their keys."
         )
     };
@@ -275,7 +276,8 @@ impl ShardReport<'_> {
                  unreachable servers are given up: they stop when they reach the new generation."
             ),
             Action::Complete => format!(
-                "the superseded servers save their data to a file, and become replicas of {chosen}."
+                "the superseded servers become replicas of {chosen}. Those that have writes which \
+                 it lacks first save their data to a file."
             ),
             Action::None(reason) => format!("none. {}.", reason.trim_end().trim_end_matches('.')),
         }
