@@ -199,7 +199,7 @@ pub(crate) fn adjust_open_files_limit(
             config.admission.max_clients
         ),
     ];
-    for line in lines.iter() {
+    for line in &lines {
         log(Level::Warning, line);
     }
     Ok(limit)

@@ -78,6 +78,8 @@ pub(crate) struct Recovery {
     started_as_replica: bool,
     /// How many replicas Sentinels could have promoted during a clean restart.
     candidates: usize,
+    /// The group ID that this server's primary was going to create.
+    pub(crate) inherited_group: Option<GroupId>,
 }
 
 enum Stage {
@@ -154,6 +156,7 @@ impl Recovery {
             unrecorded: None,
             started_as_replica: false,
             candidates: 0,
+            inherited_group: None,
         }
     }
 

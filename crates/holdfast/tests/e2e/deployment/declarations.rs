@@ -118,7 +118,7 @@ impl Site {
         let named = self.servers.iter_mut().filter(is_named).map(|(_, server)| server);
         let running: Vec<&mut Server> =
             named.filter(|server| server.process.is_running()).collect();
-        for server in running.iter() {
+        for server in &running {
             server.process.signal(Signal::TERM);
         }
         for server in running {

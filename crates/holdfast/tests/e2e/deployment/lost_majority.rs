@@ -22,10 +22,10 @@ impl Deployment {
     fn kill_all_but(&mut self, survivors: &[usize]) -> Vec<usize> {
         let others =
             Vec::from_iter((0..self.servers.len()).filter(|index| !survivors.contains(index)));
-        for index in others.iter() {
+        for index in &others {
             self.servers[*index].process.signal(Signal::STOP);
         }
-        for index in others.iter() {
+        for index in &others {
             self.servers[*index].process.kill();
         }
         others
@@ -191,7 +191,7 @@ fn a_cluster_that_has_lost_a_shard_forms_again_beside_empty_replacements() {
 fn a_recovered_cluster_keeps_its_writes_when_the_lost_servers_return() {
     let (mut cluster, survivors, lost) = Deployment::cluster_remnant(0);
     cluster.recover_cluster(survivors[0]);
-    for index in lost.iter() {
+    for index in &lost {
         cluster.servers[*index].restart();
     }
     let port = cluster.servers[survivors[0]].port;
@@ -225,7 +225,7 @@ fn a_lost_spare_that_returns_does_not_take_the_survivor_back() {
 fn a_surviving_spare_does_not_join_the_lost_servers_when_they_return() {
     let (mut cluster, survivors, lost) = Deployment::cluster_remnant(1);
     cluster.expect_tool(RECOVER, survivors[0], "is served by");
-    for index in lost.iter() {
+    for index in &lost {
         cluster.servers[*index].restart();
     }
     expect(cluster.servers[lost[0]].port, "INFO replication", "lossless_superseded:");
@@ -237,7 +237,7 @@ fn a_user_who_cannot_complete_the_recovery_changes_nothing() {
     let (cluster, survivors, _) = Deployment::cluster_remnant(0);
     let ports = Vec::from_iter(survivors.iter().map(|index| cluster.servers[*index].port));
     let permit = |rules: &str| {
-        for port in ports.iter() {
+        for port in &ports {
             expect(*port, &format!("ACL SETUSER default {rules}"), "OK");
         }
     };

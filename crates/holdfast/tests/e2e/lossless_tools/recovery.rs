@@ -109,7 +109,7 @@ fn a_shard_without_witnesses_continues_in_a_new_generation() {
             primary.process.kill();
         }
         let survivor = if is_primary_lost { &replica } else { &primary };
-        for server in [survivor, &replica].iter() {
+        for server in &[survivor, &replica] {
             wait_for(server, "lossless_witnesses_reachable", "1");
         }
         lossless("recover --yes", replica.port, (1, "add --witnesses-lost"));

@@ -173,8 +173,7 @@ impl Node {
             [_, b"primary-id", id] => return self.verify_node_id(id, session, cx),
             [_, b"group", id] => {
                 if self.verify_group(id, session, cx) {
-                    let own = self.group_id().map_or("OK".into(), |id| format!("{id:016x}"));
-                    Reply::new(cx.buffer, session.protocol).simple(&own);
+                    Reply::new(cx.buffer, session.protocol).simple(&self.group_reply());
                 }
                 return;
             }

@@ -68,13 +68,8 @@ impl Node {
         let is_foreign = |session: &&Session| {
             session.modes.expected_group.zip(group).is_some_and(|(id, group)| !group.admits(id))
         };
-        for conn in self
-            .sessions
-            .iter()
-            .filter(is_foreign)
-            .map(|session| session.conn)
-            .collect::<Vec<ConnId>>()
-        {
+        let foreign = self.sessions.iter().filter(is_foreign);
+        for conn in foreign.map(|session| session.conn).collect::<Vec<ConnId>>() {
             self.sessions.disconnect(conn, out);
         }
     }
@@ -90,11 +85,28 @@ impl Node {
         Some(self.group_id().filter(|_| is_suspect).map_or("-".into(), |id| format!("{id:016x}")))
     }
 
+    /// The reply to REPLCONF GROUP: the ID, or else the one that this server would create.
+    pub(crate) fn group_reply(&self) -> String {
+        match (self.group_id(), self.proposed_group()) {
+            (Some(id), _) => format!("{id:016x}"),
+            (None, Some(id)) => format!("OK {id:016x}"),
+            (None, None) => "OK".into(),
+        }
+    }
+
+    /// A primary may be cut off just after it has created the ID. Its successor then creates the
+    /// same one, so that the two still recognize each other.
+    fn proposed_group(&self) -> Option<GroupId> {
+        let own = || parse_group_id(self.run_id.as_bytes().last_chunk::<16>()?);
+        self.recovery.inherited_group.or_else(own)
+    }
+
     /// A replica takes its primary's ID, or loses its own if the primary has none.
     pub(crate) fn adopt_group(&mut self, out: &mut Out) {
         if let Some(reply) =
             self.primary_link.link().and_then(Link::group).filter(|_| !self.role.is_copying())
         {
+            self.recovery.inherited_group = reply.strip_prefix(b"+OK ").and_then(parse_group_id);
             self.set_group(reply.strip_prefix(b"+").and_then(parse_group_id), out);
         }
     }
@@ -106,6 +118,10 @@ impl Node {
         } else if self.recovery.role_check().silence(now.mono, self.started) > FORGET_AFTER {
             self.recovery.group_mut().forget_sentinels();
         }
+        if self.role.is_primary() && self.recovery.group_mut().watch().is_none() {
+            // A replica that was detached without Sentinels is the start of another deployment.
+            self.recovery.inherited_group = None;
+        }
         let is_established = self.role.is_primary()
             && now.mono.since(self.started) > ID_WAIT
             && self.replica_links.has_online_replica();
@@ -114,8 +130,7 @@ impl Node {
             && !self.is_member()
             && self.sentinels().next().is_some()
         {
-            let id = GroupId::new(self.random.number());
-            self.set_group(id, out);
+            self.set_group(self.proposed_group(), out);
         }
     }
 }
