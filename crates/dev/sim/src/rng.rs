@@ -33,6 +33,16 @@ impl SimRng {
         from + (wide >> 64) as u64
     }
 
+    /// Returns a number in `0..count`, which must not be empty.
+    pub fn below(&mut self, count: usize) -> usize {
+        self.between(0, count as u64) as usize
+    }
+
+    /// Returns one of `choices`, which must not be empty.
+    pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.below(choices.len())]
+    }
+
     /// Returns true with probability 1/`n`.
     pub fn one_in(&mut self, n: u64) -> bool {
         self.between(0, n) == 0

@@ -40,7 +40,7 @@ pub(crate) fn slot_of(tag: usize) -> u16 {
 }
 
 /// A write that was acknowledged.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Ack {
     pub(crate) client: usize,
     pub(crate) tag: usize,
@@ -176,7 +176,7 @@ impl CounterClient {
             return self.rest(now, PAUSE);
         }
         self.hops = 0;
-        let tag = self.rng.between(0, TAGS as u64) as usize;
+        let tag = self.rng.below(TAGS);
         if self.owners.is_empty() {
             self.owners = apart(&self.views);
         }
@@ -184,14 +184,14 @@ impl CounterClient {
         let look = reads > 0 && self.rng.one_in(3);
         match self.owners.get(usize::from(slot_of(tag))).copied().flatten() {
             Some(server) if look => {
-                let client = self.rng.between(0, reads as u64) as usize;
+                let client = self.rng.below(reads);
                 self.ask(now, server, Request::Get { client, tag, sent: 0 }, out);
             }
             Some(server) => {
                 self.ask(now, server, Request::Incr { tag, sent: 0, asking: false }, out)
             }
             None => {
-                let server = self.rng.between(0, self.views.len() as u64) as usize;
+                let server = self.rng.below(self.views.len());
                 self.ask(now, server, Request::Slots, out);
             }
         }

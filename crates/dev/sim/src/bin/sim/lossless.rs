@@ -25,7 +25,7 @@ use crate::counter_client::Journal;
 use crate::deployment::Outcome;
 use crate::invariants::{History, Tags};
 use crate::run::RunStats;
-use client::{Client, Kind};
+use client::{HistoryClient, Kind};
 use liveness::Liveness;
 use machine::{Address, Span};
 use operator::Operator;
@@ -90,10 +90,9 @@ impl Lossless {
             let watchers = [(process.host, Kind::Watcher); 3];
             let clients = [(process.host, Kind::Reader), (writer_host, Kind::Writer)];
             for (host, kind) in clients.into_iter().chain(watchers) {
-                let shared = (Rc::clone(&history), Rc::clone(journal), process.view.clone());
-                let make =
-                    move |seed| Box::new(Client::new(number, kind, seed, shared.clone())) as Box<_>;
-                machines.push((host, world.start(host, make)));
+                let client =
+                    HistoryClient::new(number, kind, process.view.clone(), &history, journal);
+                machines.push((host, crate::client::start(world, host, client)));
             }
         }
         Lossless {

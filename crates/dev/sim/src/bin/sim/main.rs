@@ -4,6 +4,7 @@
 //! seed determines a deployment and its faults, and checkers verify invariants throughout. A
 //! failing seed replays byte for byte.
 
+mod client;
 mod counter_client;
 mod coverage;
 mod declared;

@@ -175,14 +175,14 @@ impl Plan {
     pub(crate) fn with_mixed_settings(mut self) -> Self {
         let rng = &mut SimRng::new(self.seed ^ 0x6469_6666);
         let timeout = self.shape.settings.node_timeout;
-        let other_timeout = |rng: &mut SimRng| timeout * pick(rng, &[1, 1, 1, 8]);
+        let other_timeout = |rng: &mut SimRng| timeout * rng.pick(&[1, 1, 1, 8]);
         let shape = &self.shape;
         let servers = shape.primaries * (1 + shape.replicas) + shape.spare + shape.joiners;
         let directives = |_| {
             vec![
                 ("cluster-node-timeout", other_timeout(rng).to_string()),
-                ("repl-backlog-size", pick(rng, &["16kb", "1mb"]).into()),
-                ("repl-ping-replica-period", pick(rng, &["1", "10"]).into()),
+                ("repl-backlog-size", rng.pick(&["16kb", "1mb"]).into()),
+                ("repl-ping-replica-period", rng.pick(&["1", "10"]).into()),
             ]
         };
         self.shape.settings.overrides = (0..servers).map(directives).collect();
@@ -198,7 +198,7 @@ impl Plan {
             if rng.one_in(2) {
                 let lasts = Span::millis(rng.between(timeout, 8 * timeout));
                 let fault = Fault { kind, lasts, ..fault(rng, &self.shape, self.single) };
-                self.faults.insert(rng.between(0, self.faults.len() as u64 + 1) as usize, fault);
+                self.faults.insert(rng.below(self.faults.len() + 1), fault);
             }
         }
         self
@@ -207,7 +207,7 @@ impl Plan {
     /// Adds what operators do: other settings, a new shard, restarts, FLUSHALL and restores.
     fn add_operations(&mut self, rng: &mut SimRng) {
         if rng.one_in(4) {
-            self.shape.settings.validity = pick(rng, &[0, 10]);
+            self.shape.settings.validity = rng.pick(&[0, 10]);
             self.shape.settings.tuning = Tuning {
                 replica_no_failover: rng.one_in(3),
                 fast_failover: rng.one_in(2),
@@ -221,21 +221,17 @@ impl Plan {
         }
         for _ in 0..rng.between(0, 3) {
             let operation = operation(rng, &self.shape, self.single);
-            self.faults.insert(rng.between(0, self.faults.len() as u64 + 1) as usize, operation);
+            self.faults.insert(rng.below(self.faults.len() + 1), operation);
         }
     }
 }
 
-fn pick<T: Copy>(rng: &mut SimRng, of: &[T]) -> T {
-    of[rng.between(0, of.len() as u64) as usize]
-}
-
 fn shape(rng: &mut SimRng) -> DeploymentSpec {
     let settings = Settings {
-        node_timeout: pick(rng, &[500, 1000, 2000, 5000]),
-        save: pick(rng, &["", "2 1", "3600 1"]).into(),
+        node_timeout: rng.pick(&[500, 1000, 2000, 5000]),
+        save: rng.pick(&["", "2 1", "3600 1"]).into(),
         full_coverage: !rng.one_in(3),
-        backlog: pick(rng, &[16 << 10, 1 << 20]),
+        backlog: rng.pick(&[16 << 10, 1 << 20]),
         validity: 10,
         tuning: Tuning::default(),
         aof: Aof::default(),
@@ -256,9 +252,9 @@ fn shape(rng: &mut SimRng) -> DeploymentSpec {
         spare: if rng.one_in(4) { rng.between(1, primaries as u64) as usize } else { 0 },
         joiners: 0,
         clients: 2,
-        latency: pick(rng, &[Span::micros(200), Span::millis(2), Span::millis(20)]),
-        message_delay: pick(rng, &[Span::micros(50), Span::millis(2), Span::millis(20)]),
-        think_time: pick(rng, &[Span::millis(10), Span::millis(50)]),
+        latency: rng.pick(&[Span::micros(200), Span::millis(2), Span::millis(20)]),
+        message_delay: rng.pick(&[Span::micros(50), Span::millis(2), Span::millis(20)]),
+        think_time: rng.pick(&[Span::millis(10), Span::millis(50)]),
         reads: false,
         lossless: None,
         settings,
@@ -288,14 +284,14 @@ fn fault(rng: &mut SimRng, shape: &DeploymentSpec, single: bool) -> Fault {
     let replica = replica.then(|| rng.between(0, most.max(1)) as usize);
     // A supervisor starts a killed process again after a while.
     let lasts = match kind {
-        FaultKind::Kill { .. } => pick(rng, &[50, 100, 300, 1000, 5000]),
+        FaultKind::Kill { .. } => rng.pick(&[50, 100, 300, 1000, 5000]),
         _ => rng.between(timeout / 10, timeout * 4),
     };
     let pause = if single { 500 } else { 3 * timeout };
     Fault {
         pause: Span::millis(rng.between(50, pause)),
         kind,
-        target: Target { shard: rng.between(0, shape.primaries as u64) as usize, replica },
+        target: Target { shard: rng.below(shape.primaries), replica },
         lasts: Span::millis(lasts),
     }
 }
@@ -309,7 +305,7 @@ fn operation(rng: &mut SimRng, shape: &DeploymentSpec, single: bool) -> Fault {
         _ => FaultKind::Takeover,
     };
     let pause = Span::millis(rng.between(50, if single { 500 } else { 2000 }));
-    let target = Target { shard: rng.between(0, shape.primaries as u64) as usize, replica: None };
+    let target = Target { shard: rng.below(shape.primaries), replica: None };
     Fault { pause, kind, target, lasts: Span::millis(rng.between(0, 201)) }
 }
 

@@ -4,14 +4,13 @@
 //! another request, and a node's rejection only if the node has then executed a later write to the
 //! same key: a retry would change their order.
 
+use crate::client::{self, Client, Connection};
 use crate::counter_client::{Ack, Journal, TAGS, key};
 use crate::deployment::{Deployment, Outcome};
 use crate::server::{PORT, ip};
 use connector::Target;
-use machine::{Action, ConnId, Event, Instant, ListenOn, Machine, Now, Out, Span, Token};
+use machine::{ListenOn, Span};
 use proxy::{BackendConfig, Frontend, Relay, RelaySetup, Seeds};
-use sim::SimRng;
-use sim::local_client::{request, take};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -29,7 +28,7 @@ const LAST: Span = Span::secs(6);
 /// How long to rest after something failed.
 const PAUSE: Span = Span::millis(40);
 /// The longest rest between two pipelines.
-const REST: u64 = 20_000_000;
+const REST: Span = Span::millis(20);
 /// The most requests in one.
 const MAX_PIPELINE: u64 = 6;
 
@@ -45,9 +44,11 @@ impl Deployment {
             for _ in 0..CLIENTS {
                 let (number, journal) = (self.counters, Rc::clone(&self.journal));
                 self.counters += 1;
-                self.world.start(host, move |seed| {
-                    Box::new(ProxyClient::new(number, seed, Rc::clone(&journal)))
-                });
+                client::start(
+                    &mut self.world,
+                    host,
+                    ProxyClient { number, journal, ..ProxyClient::default() },
+                );
             }
         }
     }
@@ -90,48 +91,30 @@ impl Request {
 }
 
 /// A cluster-unaware client of the proxy on its host.
+#[derive(Clone, Default)]
 struct ProxyClient {
     number: usize,
     journal: Rc<RefCell<Journal>>,
-    rng: SimRng,
-    conn: Option<ConnId>,
-    calls: u64,
     asked: VecDeque<Request>,
     /// The rejections in this pipeline that no later write has explained yet.
     rejected: Vec<(Request, String)>,
-    next: Instant,
     /// The hard deadline for all pending replies.
-    latest: Instant,
+    latest: u64,
     /// It has waited since all was well.
     warned: bool,
 }
 
 impl ProxyClient {
-    fn new(number: usize, seed: u64, journal: Rc<RefCell<Journal>>) -> Self {
-        ProxyClient {
-            number,
-            journal,
-            rng: SimRng::new(seed),
-            conn: None,
-            calls: 0,
-            asked: VecDeque::new(),
-            rejected: Vec::new(),
-            next: Instant(0),
-            latest: Instant(0),
-            warned: false,
-        }
-    }
-
-    fn ask(&mut self, now: Now, conn: ConnId, out: &mut Out) {
+    fn ask(&mut self, conn: &mut Connection<'_>) {
         if self.journal.borrow().writes_paused {
-            self.next = now.mono + PAUSE;
+            conn.wake_in(PAUSE);
             return;
         }
-        for _ in 0..self.rng.between(1, MAX_PIPELINE + 1) {
-            let tag = self.rng.between(0, TAGS as u64) as usize;
-            let (words, asked) = match self.rng.between(0, 6) {
+        for _ in 0..conn.rng.between(1, MAX_PIPELINE + 1) {
+            let tag = conn.rng.below(TAGS);
+            let (words, asked) = match conn.rng.between(0, 6) {
                 0 => {
-                    let token = self.rng.between(0, 1 << 40);
+                    let token = conn.rng.between(0, 1 << 40);
                     (format!("ECHO {token}"), Request::Echo(token))
                 }
                 1 => (format!("GET {}", key(self.number, tag)), Request::Get(tag)),
@@ -143,32 +126,56 @@ impl ProxyClient {
                     let counter = (self.number, tag);
                     *self.journal.borrow_mut().attempts.entry(counter).or_default() += 1;
                     let words = format!("INCR {}", key(self.number, tag));
-                    (words, Request::Incr { tag, sent: now.mono.0 })
+                    (words, Request::Incr { tag, sent: conn.now })
                 }
             };
-            out.queue(conn, &request(&words));
+            conn.send(&words);
             self.asked.push_back(asked);
         }
-        self.next = now.mono + LAST;
-        self.latest = now.mono + REPLY_TIMEOUT;
+        conn.wake_in(LAST);
+        self.latest = conn.now + REPLY_TIMEOUT.0;
     }
 
-    fn reply(&mut self, now: Now, value: &Value) {
+    fn report_violation(&mut self, what: String) {
+        self.journal.borrow_mut().violation.get_or_insert(what);
+    }
+}
+
+impl Client for ProxyClient {
+    fn on_wake(&mut self, conn: &mut Connection<'_>) {
+        if !self.asked.is_empty() {
+            let is_paused = self.journal.borrow().writes_paused;
+            conn.wake_in(LAST);
+            if conn.now >= self.latest || is_paused && std::mem::replace(&mut self.warned, true) {
+                self.report_violation(format!("a proxy did not answer {:?}", self.asked));
+            }
+        } else if conn.is_busy() {
+            conn.wake_in(REPLY_TIMEOUT);
+            conn.connect_to((Ipv4Addr::LOCALHOST, PROXY_PORT).into());
+        } else {
+            self.ask(conn);
+        }
+    }
+
+    fn on_connect(&mut self, conn: &mut Connection<'_>) {
+        self.ask(conn);
+    }
+
+    fn on_disconnect(&mut self, conn: &mut Connection<'_>) {
+        self.asked.clear();
+        self.rejected.clear();
+        conn.wake_in(PAUSE);
+    }
+
+    fn on_reply(&mut self, reply: &Value, conn: &mut Connection<'_>) {
+        conn.answered();
         let Some(asked) = self.asked.pop_front() else {
-            return self.report_violation(format!("{value:?} came without a request"));
+            return self.report_violation(format!("{reply:?} came without a request"));
         };
-        match (asked, value) {
-            (Request::Incr { tag, sent }, Value::Integer(value)) => {
-                let ack = Ack {
-                    client: self.number,
-                    tag,
-                    value: *value,
-                    server: 0,
-                    epoch: 0,
-                    asking: false,
-                    sent,
-                    at: now.mono.0,
-                };
+        match (asked, reply) {
+            (Request::Incr { tag, sent }, Value::Integer(count)) => {
+                let (client, value, at) = (self.number, *count, conn.now);
+                let ack = Ack { client, tag, value, sent, at, ..Ack::default() };
                 self.journal.borrow_mut().proxy_acks.push(ack);
                 self.rejected.retain(|(earlier, _)| !earlier.uses(tag));
             }
@@ -176,7 +183,7 @@ impl ProxyClient {
                 if *text == token.to_string().into_bytes() => {}
             (Request::Get(_), Value::Bulk(_) | Value::Null) => {}
             (Request::Several(count), Value::Array(values)) if values.len() == count => {}
-            (Request::Echo(_), _) => self.report_violation(format!("{value:?} answers {asked:?}")),
+            (Request::Echo(_), _) => self.report_violation(format!("{reply:?} answers {asked:?}")),
             (_, Value::Error(text)) => {
                 let text = String::from_utf8_lossy(text).into_owned();
                 let late = text.ends_with("was not found in time");
@@ -187,69 +194,14 @@ impl ProxyClient {
                     self.rejected.push((asked, text));
                 }
             }
-            _ => self.report_violation(format!("{value:?} answers {asked:?}")),
+            _ => self.report_violation(format!("{reply:?} answers {asked:?}")),
         }
         if self.asked.is_empty() {
             if let Some((_, text)) = self.rejected.pop() {
                 self.report_violation(format!("a plain client received {text}"));
             }
-            self.next = now.mono + Span(self.rng.between(1, REST));
+            conn.rest(REST);
         }
-    }
-
-    fn report_violation(&mut self, what: String) {
-        self.journal.borrow_mut().violation.get_or_insert(what);
-    }
-
-    fn lost(&mut self, now: Now) {
-        self.conn = None;
-        self.asked.clear();
-        self.rejected.clear();
-        self.next = now.mono + PAUSE;
-    }
-}
-
-impl Machine for ProxyClient {
-    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
-        match event {
-            Event::Wake if now.mono >= self.next => match self.conn {
-                Some(_) if !self.asked.is_empty() => {
-                    let hush = self.journal.borrow().writes_paused;
-                    self.next = now.mono + LAST;
-                    if now.mono >= self.latest || hush && std::mem::replace(&mut self.warned, hush)
-                    {
-                        let asked = &self.asked;
-                        self.report_violation(format!("a proxy did not answer {asked:?}"));
-                    }
-                }
-                Some(conn) => self.ask(now, conn, out),
-                None => {
-                    self.calls += 1;
-                    self.next = now.mono + REPLY_TIMEOUT;
-                    let to = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PROXY_PORT);
-                    out.act(Action::Connect { token: Token(self.calls), to, from: None });
-                }
-            },
-            Event::Connected { conn, .. } => {
-                self.conn = Some(conn);
-                self.ask(now, conn, out);
-            }
-            Event::ConnectFailed { .. } | Event::Closed { .. } => self.lost(now),
-            Event::Received { conn, bytes } => match take(bytes) {
-                Some((values, taken)) => {
-                    out.consumed(taken);
-                    for value in &values {
-                        self.reply(now, value);
-                    }
-                }
-                None => out.close(conn),
-            },
-            _ => {}
-        }
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        Some(self.next)
     }
 }
 

@@ -4,20 +4,18 @@
 //! so they run only on request.
 
 mod caching_client;
-mod connection;
 mod publisher;
 mod record;
 mod subscriber;
 
-pub(crate) use connection::{Connection, ConnectionEvent};
 #[cfg(test)]
 pub(crate) use record::SubscriberConn;
 pub(crate) use record::{Channel, PubSubRecord, PubSubStats, PushKind, ReceivedPush};
 
+use crate::client::{self, Client};
 use crate::counter_client::TAGS;
 use crate::deployment::Deployment;
 use caching_client::CachingClient;
-use machine::Machine;
 use publisher::Publisher;
 use sim::SimRng;
 use std::cell::RefCell;
@@ -36,36 +34,32 @@ impl Deployment {
     pub(crate) fn start_pubsub_clients(&mut self, seed: u64) {
         let record: Rc<RefCell<PubSubRecord>> = Rc::default();
         let mut rng = SimRng::new(seed ^ 0x6c69_7374_656e);
-        let (servers, raisers) = (self.servers.len(), self.clients.len());
+        let (servers, counters) = (self.servers.len(), self.clients.len());
         for home in 0..servers {
             let channels = (0..PLAIN_CHANNELS).map(|tag| Channel { sharded: false, tag }).collect();
-            let subscriber =
-                Subscriber::new(home, Some(home), channels, servers, &mut rng, &record);
-            self.start_client(home, subscriber);
+            let client =
+                Subscriber::new(home, Some(home), channels, servers, rng.one_in(2), &record);
+            self.start_client(home, client, rng.next_u64());
         }
         for number in servers..servers + SHARD_SUBSCRIBERS {
-            let tag = rng.between(0, TAGS as u64) as usize;
-            let channels = vec![Channel { sharded: true, tag }];
-            let subscriber = Subscriber::new(number, None, channels, servers, &mut rng, &record);
-            self.start_client(number, subscriber);
+            let channels = vec![Channel { sharded: true, tag: rng.below(TAGS) }];
+            let client = Subscriber::new(number, None, channels, servers, rng.one_in(2), &record);
+            self.start_client(number, client, rng.next_u64());
         }
         for number in 0..PUBLISHERS {
-            self.start_client(number, Publisher::new(servers, &mut rng, &record));
+            self.start_client(number, Publisher::new(servers, &record), rng.next_u64());
         }
         for number in 0..CACHING_CLIENTS {
-            self.start_client(
-                number,
-                CachingClient::new(number, (servers, raisers), &mut rng, &record),
-            );
+            let client = CachingClient::new(number, servers, counters, &record);
+            self.start_client(number, client, rng.next_u64());
         }
         self.record = Some(record);
     }
 
     /// Starts a client on one of the clients' hosts.
-    pub(crate) fn start_client(&mut self, number: usize, client: impl Machine + 'static) {
+    pub(crate) fn start_client(&mut self, number: usize, client: impl Client, seed: u64) {
         let host = self.clients[number % self.clients.len()];
-        let mut client = Some(client);
-        self.world
-            .start(host, move |_| Box::new(client.take().expect("clients' hosts do not fail")));
+        let mut machine = Some(client::machine(client, seed));
+        self.world.start(host, move |_| machine.take().expect("clients' hosts do not fail"));
     }
 }

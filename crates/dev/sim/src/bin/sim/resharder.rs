@@ -186,8 +186,8 @@ impl Resharder {
             }
             return;
         }
-        let tag = self.rng.between(0, TAGS as u64) as usize;
-        let to = self.rng.between(0, d.servers.len() as u64) as usize;
+        let tag = self.rng.below(TAGS);
+        let to = self.rng.below(d.servers.len());
         let source_first = self.rng.one_in(2);
         let lives = self.lives();
         let known = self.abandoned.iter().any(|left| slot_of(left.tag) == slot_of(tag));

@@ -28,12 +28,12 @@ pub(crate) enum Method {
 /// Chooses the next command and its server.
 pub(crate) fn next_command(d: &Deployment, rng: &mut SimRng) -> Option<(usize, String)> {
     let is_movable = |slot: &u16| !d.shards().contains(slot);
-    let first = Some(slot_of(rng.between(0, TAGS as u64) as usize)).filter(is_movable)?;
+    let first = Some(slot_of(rng.below(TAGS))).filter(is_movable)?;
     let source = d.writer(first)?;
     if rng.one_in(10) {
         return Some((source, "CLUSTER CANCELSLOTMIGRATIONS".into()));
     }
-    let other = d.servers[rng.between(0, d.servers.len() as u64) as usize].view.borrow();
+    let other = d.servers[rng.below(d.servers.len())].view.borrow();
     let target = other.primary().or(other.id())?;
     let view = d.servers[source].view.borrow();
     let slots = (0..TAGS).map(slot_of).filter(is_movable);

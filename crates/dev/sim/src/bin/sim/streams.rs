@@ -10,7 +10,7 @@ pub(crate) use replies::{Id, id, ids, items};
 
 use crate::deployment::Deployment;
 use crate::invariants::Deliveries;
-use client::Client;
+use client::StreamClient;
 use role::{Kind, Role};
 use sim::SimRng;
 use std::cell::RefCell;
@@ -47,8 +47,8 @@ impl Deployment {
             account.borrow_mut().deliveries.strict = self.invariants.acknowledged.strict;
             for (number, kind) in READERS.into_iter().chain([Kind::Producer]).enumerate() {
                 let role = Role::new(kind, key(stream), number, &account);
-                let client = Client::new(role, self.servers.len(), &mut rng, &self.journal);
-                self.start_client(stream + number, client);
+                let client = StreamClient::new(role, self.servers.len(), &self.journal);
+                self.start_client(stream + number, client, rng.next_u64());
             }
             self.streams.push(account);
         }

@@ -1,11 +1,10 @@
 //! A client on a server's host, which uses the shared counters through that server.
 
+use crate::client::{Client, Connection};
 use crate::counter_client::TAGS;
 use crate::deployment::Outcome;
 use crate::invariants::History;
-use crate::pubsub::{Connection, ConnectionEvent};
-use machine::{Event, Instant, Machine, Now, Out, Span};
-use sim::SimRng;
+use machine::Span;
 use sim::local_client::show;
 use std::cell::{Cell, RefCell};
 use std::net::Ipv4Addr;
@@ -51,7 +50,7 @@ impl Progress {
 
 /// A request that is part of the history.
 #[derive(Clone, Copy)]
-struct Pending {
+pub(super) struct Pending {
     operation: usize,
     tag: usize,
     sent: u64,
@@ -61,9 +60,8 @@ struct Pending {
     is_promised: bool,
 }
 
-/// What the simulation shares with one client.
 #[derive(Clone)]
-pub(super) struct Shared {
+pub(super) struct PodClient {
     pub(super) history: Rc<RefCell<History>>,
     pub(super) progress: Rc<RefCell<Progress>>,
     /// A command to send until it has succeeded.
@@ -72,37 +70,25 @@ pub(super) struct Shared {
     pub(super) is_given_up: Rc<Cell<bool>>,
     pub(super) server: usize,
     pub(super) port: u16,
-}
-
-pub(super) struct Client {
-    shared: Shared,
-    rng: SimRng,
-    connection: Connection,
     /// `None` for a request that is not part of the history.
-    pending: Option<Pending>,
-    next: Instant,
+    pub(super) pending: Option<Pending>,
 }
 
-impl Client {
-    pub(super) fn new(shared: Shared, seed: u64) -> Self {
-        let (rng, connection) = (SimRng::new(seed), Connection::new());
-        Client { shared, rng, connection, pending: None, next: Instant(0) }
-    }
-
-    fn send(&mut self, now: Now, out: &mut Out) {
-        (self.next, self.pending) = (now.mono + TIMEOUT, None);
-        if let Some(command) = &*self.shared.command.borrow() {
-            let words: Vec<&str> = command.iter().map(String::as_str).collect();
-            return self.connection.send_arguments(now, &words, out);
+impl PodClient {
+    fn send(&mut self, conn: &mut Connection<'_>) {
+        conn.wake_in(TIMEOUT);
+        self.pending = None;
+        if let Some(command) = &*self.command.borrow() {
+            return conn.send_arguments(command);
         }
-        let progress = self.shared.progress.borrow();
+        let progress = self.progress.borrow();
         let oldest =
             (0..TAGS).min_by_key(|tag| progress.written[*tag]).filter(|_| progress.is_hurried);
-        let tag = oldest.unwrap_or(self.rng.between(0, TAGS as u64) as usize);
-        let is_write = progress.is_hurried || !self.rng.one_in(3);
-        let (server, sent) = (self.shared.server, now.mono.0);
-        let operation = self.shared.history.borrow_mut().on_request(tag, is_write, server, sent);
-        let (floor, is_promised) = (progress.floor[tag], !self.shared.is_given_up.get());
+        let tag = oldest.unwrap_or(conn.rng.below(TAGS));
+        let is_write = progress.is_hurried || !conn.rng.one_in(3);
+        let (server, sent) = (self.server, conn.now);
+        let operation = self.history.borrow_mut().on_request(tag, is_write, server, sent);
+        let (floor, is_promised) = (progress.floor[tag], !self.is_given_up.get());
         self.pending = Some(Pending { operation, tag, sent, floor, is_promised });
         let (increment, read) =
             (format!("INCR shared:{{t{tag}}}"), format!("GET shared:{{t{tag}}}"));
@@ -110,65 +96,56 @@ impl Client {
         let requests =
             if is_write { vec![&*increment] } else { vec!["MULTI", "ROLE", &read, "EXEC"] };
         for words in requests {
-            self.connection.send(now, words, out);
+            conn.send(words);
+        }
+    }
+}
+
+impl Client for PodClient {
+    fn on_wake(&mut self, conn: &mut Connection<'_>) {
+        if conn.is_busy() {
+            conn.connect_to((Ipv4Addr::LOCALHOST, self.port).into());
+            conn.wake_in(TIMEOUT);
+        } else {
+            self.send(conn);
         }
     }
 
-    fn on_last_reply(&mut self, reply: &Value, now: Now) {
-        let rest = if self.shared.progress.borrow().is_hurried { REST.0 / 10 } else { REST.0 };
-        self.next = now.mono + Span(self.rng.between(1, rest));
+    fn on_connect(&mut self, conn: &mut Connection<'_>) {
+        self.send(conn);
+    }
+
+    fn on_disconnect(&mut self, conn: &mut Connection<'_>) {
+        conn.wake_in(Span::millis(100));
+    }
+
+    fn on_reply(&mut self, reply: &Value, conn: &mut Connection<'_>) {
+        let was_busy = conn.is_busy();
+        conn.answered();
+        if !was_busy || conn.is_busy() {
+            return;
+        }
+        conn.rest(if self.progress.borrow().is_hurried { Span(REST.0 / 10) } else { REST });
         let Some(request @ Pending { operation, .. }) = self.pending.take() else {
-            self.shared.command.borrow_mut().take_if(|_| !matches!(reply, Value::Error(_)));
+            self.command.borrow_mut().take_if(|_| !matches!(reply, Value::Error(_)));
             return;
         };
-        let mut history = self.shared.history.borrow_mut();
+        let mut history = self.history.borrow_mut();
         match reply {
             Value::Integer(_) | Value::Array(_) if !request.is_promised => {}
             Value::Integer(value) => {
-                history.on_value(operation, *value, now.mono.0);
-                self.shared.progress.borrow_mut().on_write(request, *value);
+                history.on_value(operation, *value, conn.now);
+                self.progress.borrow_mut().on_write(request, *value);
             }
             Value::Array(replies) => match &replies[..] {
                 [Value::Array(role), value @ (Value::Null | Value::Bulk(_))]
                     if show(&role[0]) == "master" =>
                 {
-                    history.on_value(operation, show(value).parse().unwrap_or(0), now.mono.0);
+                    history.on_value(operation, show(value).parse().unwrap_or(0), conn.now);
                 }
                 _ => history.on_error(operation),
             },
             _ => history.on_error(operation),
         }
-    }
-}
-
-impl Machine for Client {
-    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
-        match self.connection.handle_event(&event, out) {
-            Some(ConnectionEvent::Up) => self.send(now, out),
-            Some(ConnectionEvent::Down) => self.next = now.mono + Span::millis(100),
-            Some(ConnectionEvent::Received(replies)) => {
-                for reply in &replies {
-                    let was_busy = self.connection.is_busy();
-                    self.connection.answered();
-                    if was_busy && !self.connection.is_busy() {
-                        self.on_last_reply(reply, now);
-                    }
-                }
-            }
-            None if !matches!(event, Event::Wake) || now.mono < self.next => {}
-            None if self.connection.is_busy() => {
-                self.connection.connect_to(
-                    now,
-                    (Ipv4Addr::LOCALHOST, self.shared.port).into(),
-                    out,
-                );
-                self.next = now.mono + TIMEOUT;
-            }
-            None => self.send(now, out),
-        }
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        Some(self.next)
     }
 }

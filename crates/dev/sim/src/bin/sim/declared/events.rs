@@ -135,7 +135,7 @@ impl Site {
     fn found(&mut self, has_faults: bool) -> Outcome<()> {
         let mut order: Vec<usize> = (0..self.sets[0].count).collect();
         while !order.is_empty() {
-            let number = order.remove(self.rng.between(0, order.len() as u64) as usize);
+            let number = order.remove(self.rng.below(order.len()));
             self.configure(0, number);
             self.start(0, number);
             let longest = if self.rng.one_in(4) { 2000 } else { 20 };
@@ -173,7 +173,7 @@ impl Site {
             return self.settle(1).map(drop);
         }
         self.settle(1)?;
-        let number = self.rng.between(0, 3) as usize;
+        let number = self.rng.below(3);
         self.stop(1, number)?;
         self.release_address(1, number);
         self.run(POD_START)?;
@@ -263,8 +263,7 @@ impl Site {
             .collect();
         let (mut paused, mut dead) = (Vec::new(), Vec::new());
         for _ in 0..self.rng.between(1, 4) {
-            let [number, other] =
-                [(); 2].map(|()| running[self.rng.between(0, running.len() as u64) as usize]);
+            let [number, other] = [(); 2].map(|()| self.rng.pick(&running));
             let (pods, world) = (&self.sets[0].pods, &mut self.world);
             let (host, peer) = (pods[number].host, pods[other].host);
             let process = pods[number]
@@ -293,7 +292,7 @@ impl Site {
                 }
                 _ => {}
             }
-            let longest = [100, 1500, 5000, 12_000][self.rng.between(0, 4) as usize];
+            let longest = self.rng.pick(&[100, 1500, 5000, 12_000]);
             self.run_up_to(longest)?;
         }
         self.world.heal_all();

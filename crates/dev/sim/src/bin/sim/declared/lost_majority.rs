@@ -63,7 +63,7 @@ impl Site {
         let Some(outage) = self.choose_outage() else { return Ok(()) };
         let fates =
             [Fate::ReplacedBefore, Fate::ReplacedAfter, Fate::ReturnEarly, Fate::ReturnLate];
-        let fate = fates[self.rng.between(0, 4) as usize];
+        let fate = fates[self.rng.below(4)];
         self.world.note(&format!("lost: {:?}, {fate:?}; stale: {:?}", outage.lost, outage.stale));
         // Otherwise no write at all may be lost, and the history must stay linearizable.
         let may_lose_writes =
@@ -151,7 +151,7 @@ impl Site {
             self.run_up_to(2000)?;
             if self.plan.persistence == Persistence::Always && self.rng.one_in(3) {
                 let running = self.running();
-                let number = running[self.rng.between(0, running.len() as u64) as usize];
+                let number = self.rng.pick(&running);
                 self.world.crash(self.sets[0].pods[number].host);
                 self.run_up_to(500)?;
                 self.start(0, number);

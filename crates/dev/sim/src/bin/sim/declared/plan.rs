@@ -60,13 +60,16 @@ impl Plan {
     pub(super) fn new(seed: u64) -> Self {
         let mut rng = SimRng::new(seed ^ 0x6465_706c_6f79);
         let shape = draw_shape(rng.one_in(4), &mut rng);
-        let persistence =
-            [Persistence::None, Persistence::AtShutdown, Persistence::Always, Persistence::Always]
-                [rng.between(0, 4) as usize];
+        let persistence = rng.pick(&[
+            Persistence::None,
+            Persistence::AtShutdown,
+            Persistence::Always,
+            Persistence::Always,
+        ]);
         let mut events = vec![(Event::Found, rng.one_in(2))];
         for _ in 0..rng.between(1, 4) {
             let event = match rng.between(0, 7) {
-                0 | 1 => Event::ReplaceHost([10, 1000, 4000, 14_000][rng.between(0, 4) as usize]),
+                0 | 1 => Event::ReplaceHost(rng.pick(&[10, 1000, 4000, 14_000])),
                 2 => Event::RollingRestart { keeps_disks: !rng.one_in(3) },
                 3 if persistence != Persistence::None => Event::RestartAll,
                 4 | 5 => Event::Scale {
@@ -84,9 +87,9 @@ impl Plan {
             spares: usize::from(rng.one_in(3)),
             persistence,
             has_one_name: rng.one_in(2),
-            zones: [1, 3][rng.between(0, 2) as usize],
-            latency: [200, 2000, 20_000][rng.between(0, 3) as usize],
-            dns_delay: [1, 500, 4000][rng.between(0, 3) as usize],
+            zones: rng.pick(&[1, 3]),
+            latency: rng.pick(&[200, 2000, 20_000]),
+            dns_delay: rng.pick(&[1, 500, 4000]),
             events,
         }
     }

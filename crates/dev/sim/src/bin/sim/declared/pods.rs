@@ -1,7 +1,8 @@
 //! The hosts, their addresses and DNS, as an orchestrator would manage them.
 
-use super::client::{Client, Progress, Shared};
+use super::client::{PodClient, Progress};
 use super::plan::Plan;
+use crate::client;
 use crate::invariants::History;
 use crate::lossless::Persistence;
 use crate::server::PORT;
@@ -289,10 +290,10 @@ impl Site {
             let command = if port == PORT { Rc::clone(&pod.command) } else { Rc::default() };
             let (history, progress) = (Rc::clone(history), Rc::clone(progress));
             let is_given_up = Rc::clone(&pod.is_given_up);
-            let shared = Shared { history, progress, command, is_given_up, server: number, port };
-            pod.clients.push(
-                world.start(pod.host, move |seed| Box::new(Client::new(shared.clone(), seed))),
-            );
+            let (server, pending) = (number, None);
+            let client =
+                PodClient { history, progress, command, is_given_up, server, port, pending };
+            pod.clients.push(client::start(world, pod.host, client));
         }
         if self.plan.has_operator {
             let console = Console::start(world, pod.host, PORT);

@@ -130,7 +130,7 @@ fn witness_count(rng: &mut SimRng, layout: &Layout) -> usize {
 /// In half of the seeds, the servers differ.
 fn leases_ms(rng: &mut SimRng, servers: usize) -> Vec<u64> {
     let choices: &[u64] = if rng.one_in(2) { &[0] } else { &[0, 300, 300, 2000] };
-    (0..servers).map(|_| choices[rng.between(0, choices.len() as u64) as usize]).collect()
+    (0..servers).map(|_| rng.pick(choices)).collect()
 }
 
 fn shuffled(rng: &mut SimRng, count: usize) -> Vec<usize> {

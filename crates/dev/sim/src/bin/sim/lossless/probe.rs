@@ -1,8 +1,8 @@
 //! The operator's connection to one server: it sends commands and polls INFO, in that order.
 
-use crate::pubsub::{Connection, ConnectionEvent};
+use crate::client::{Client, Connection};
 use crate::server::{PORT, server_at};
-use machine::{Event, Instant, Machine, Now, Out, Span};
+use machine::{Instant, Span};
 use sim::local_client::show;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -81,32 +81,29 @@ pub(super) struct ProbeState {
 }
 
 /// A client on the server's own host.
+#[derive(Clone, Default)]
 pub(super) struct Probe {
     state: Rc<RefCell<ProbeState>>,
     /// The server's configuration file, which is updated as CONFIG REWRITE would.
     saved: Rc<RefCell<Directives>>,
-    connection: Connection,
     /// The losses before the process at the other end of the connection started.
     losses: u64,
     requested: u64,
     replies: Vec<Value>,
-    next: Instant,
 }
 
 impl Probe {
     pub(super) fn new(state: Rc<RefCell<ProbeState>>, saved: Rc<RefCell<Directives>>) -> Self {
-        let (connection, replies, next) = (Connection::new(), Vec::new(), Instant(0));
-        Probe { state, saved, connection, losses: 0, requested: 0, replies, next }
+        Probe { state, saved, ..Self::default() }
     }
 
-    fn poll(&mut self, now: Now, out: &mut Out) {
+    fn poll(&mut self, conn: &mut Connection<'_>) {
         if let Some(command) = self.state.borrow_mut().command.take() {
-            let arguments: Vec<&str> = command.iter().map(String::as_str).collect();
-            self.connection.send_arguments(now, &arguments, out);
+            conn.send_arguments(&command);
         }
-        self.connection.send(now, "INFO replication", out);
-        self.connection.send(now, "CONFIG GET lossless lossless-witnesses", out);
-        self.requested = now.mono.0;
+        conn.send("INFO replication");
+        conn.send("CONFIG GET lossless lossless-witnesses");
+        self.requested = conn.now;
     }
 
     fn on_replies(&mut self) {
@@ -132,42 +129,38 @@ impl Probe {
     }
 }
 
-impl Machine for Probe {
-    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
-        match self.connection.handle_event(&event, out) {
-            Some(ConnectionEvent::Up) => {
-                self.losses = self.state.borrow().losses;
-                self.poll(now, out);
-            }
-            Some(ConnectionEvent::Down) => {
-                self.replies.clear();
-                let mut state = self.state.borrow_mut();
-                (state.report, state.command) = (None, None);
-            }
-            Some(ConnectionEvent::Received(replies)) => {
-                for _ in &replies {
-                    self.connection.answered();
-                }
-                self.replies.extend(replies);
-                if !self.connection.is_busy() {
-                    self.on_replies();
-                }
-            }
-            None if matches!(event, Event::Wake) => {
-                self.next = now.mono + POLL_INTERVAL;
-                if self.connection.is_down() {
-                    // Another node may have the server's address.
-                    self.connection.connect_to(now, (Ipv4Addr::LOCALHOST, PORT).into(), out);
-                } else if !self.connection.is_busy() {
-                    self.poll(now, out);
-                }
-            }
-            None => {}
+impl Client for Probe {
+    fn on_wake(&mut self, conn: &mut Connection<'_>) {
+        conn.wake_in(POLL_INTERVAL);
+        if conn.is_down() {
+            // Another node may have the server's address.
+            conn.connect_to((Ipv4Addr::LOCALHOST, PORT).into());
+        } else if !conn.is_busy() {
+            self.poll(conn);
         }
     }
 
-    fn deadline(&self) -> Option<Instant> {
-        let has_command = self.state.borrow().command.is_some() && !self.connection.is_busy();
-        Some(if has_command { Instant(0) } else { self.next })
+    fn on_connect(&mut self, conn: &mut Connection<'_>) {
+        self.losses = self.state.borrow().losses;
+        self.poll(conn);
+    }
+
+    fn on_disconnect(&mut self, _: &mut Connection<'_>) {
+        self.replies.clear();
+        let mut state = self.state.borrow_mut();
+        (state.report, state.command) = (None, None);
+    }
+
+    fn on_reply(&mut self, reply: &Value, conn: &mut Connection<'_>) {
+        conn.answered();
+        self.replies.push(reply.clone());
+        if !conn.is_busy() {
+            self.on_replies();
+        }
+    }
+
+    fn deadline(&self, timer: Instant, is_busy: bool) -> Option<Instant> {
+        let has_command = self.state.borrow().command.is_some() && !is_busy;
+        Some(if has_command { Instant(0) } else { timer })
     }
 }

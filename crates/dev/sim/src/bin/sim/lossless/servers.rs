@@ -2,6 +2,7 @@
 
 use super::probe::{Directives, Probe, ProbeState, Report};
 use super::{Persistence, Spec};
+use crate::client;
 use crate::counter_client::{TAGS, slot_of};
 use crate::invariants::Tags;
 use crate::server::NodeView;
@@ -61,10 +62,8 @@ impl Servers {
         let (mut probes, mut machines) = (Vec::new(), Vec::new());
         for process in processes.iter().take(spec.witnesses.len()) {
             let state: Rc<RefCell<ProbeState>> = Rc::default();
-            let (shared, saved) = (Rc::clone(&state), Rc::clone(&process.directives));
-            let machine = world.start(process.host, move |_| {
-                Box::new(Probe::new(Rc::clone(&shared), Rc::clone(&saved)))
-            });
+            let probe = Probe::new(Rc::clone(&state), Rc::clone(&process.directives));
+            let machine = client::start(world, process.host, probe);
             probes.push((machine, state));
             machines.push((process.host, machine));
         }

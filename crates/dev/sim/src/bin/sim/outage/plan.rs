@@ -83,28 +83,24 @@ impl Plan {
     }
 }
 
-fn pick<T: Copy>(rng: &mut SimRng, of: &[T]) -> T {
-    of[rng.between(0, of.len() as u64) as usize]
-}
-
 fn deployment(rng: &mut SimRng) -> DeploymentSpec {
     let apart = !rng.one_in(3);
     let aof = Aof {
         on: true,
-        fsync: pick(rng, &["always", "always", "everysec", "no"]).into(),
+        fsync: rng.pick(&["always", "always", "everysec", "no"]).into(),
         no_fsync_on_rewrite: rng.one_in(6),
         timestamps: rng.one_in(4),
         // So small that it is rewritten all the time, or when it is asked for.
-        growth: pick(rng, &[0, 20, 100]),
-        min_size: pick(rng, &[1, 4 << 10, 64 << 10]),
+        growth: rng.pick(&[0, 20, 100]),
+        min_size: rng.pick(&[1, 4 << 10, 64 << 10]),
         preamble: !rng.one_in(4),
         ..Aof::default()
     };
     let settings = Settings {
-        node_timeout: pick(rng, &[1000, 2000]),
-        save: pick(rng, &["", "", "2 1"]).into(),
+        node_timeout: rng.pick(&[1000, 2000]),
+        save: rng.pick(&["", "", "2 1"]).into(),
         full_coverage: false,
-        backlog: pick(rng, &[16 << 10, 1 << 20]),
+        backlog: rng.pick(&[16 << 10, 1 << 20]),
         validity: 10,
         tuning: Tuning::default(),
         aof,
@@ -113,13 +109,13 @@ fn deployment(rng: &mut SimRng) -> DeploymentSpec {
     };
     DeploymentSpec {
         primaries: if apart { rng.between(1, 3) as usize } else { 3 },
-        replicas: if apart { 0 } else { rng.between(0, 2) as usize },
+        replicas: if apart { 0 } else { rng.below(2) },
         spare: 0,
         joiners: 0,
         clients: rng.between(2, 7) as usize,
-        latency: pick(rng, &[Span::micros(200), Span::millis(2)]),
-        message_delay: pick(rng, &[Span::micros(50), Span::millis(2)]),
-        think_time: pick(rng, &[Span::millis(1), Span::millis(10)]),
+        latency: rng.pick(&[Span::micros(200), Span::millis(2)]),
+        message_delay: rng.pick(&[Span::micros(50), Span::millis(2)]),
+        think_time: rng.pick(&[Span::millis(1), Span::millis(10)]),
         reads: true,
         lossless: None,
         settings,
@@ -132,7 +128,7 @@ fn outage(rng: &mut SimRng, shape: &DeploymentSpec) -> Outage {
         0..=4 => Kind::Power { operations: rng.between(1, 60) },
         5 | 6 => Kind::Kill,
         7 => Kind::Terminate,
-        8 | 9 => Kind::Full { room: pick(rng, &[0, 100, 1000, 20_000]), killed },
+        8 | 9 => Kind::Full { room: rng.pick(&[0, 100, 1000, 20_000]), killed },
         10 => Kind::Failing { killed },
         11 => Kind::Switch,
         _ => Kind::Slow,
@@ -141,12 +137,12 @@ fn outage(rng: &mut SimRng, shape: &DeploymentSpec) -> Outage {
     let one = rng.one_in(2);
     Outage {
         pause: Span::micros(rng.between(1, 1_500_000)),
-        value: pick(rng, &[0, 0, 300, 70_000]),
+        value: rng.pick(&[0, 0, 300, 70_000]),
         rewrite: rng.one_in(2),
         kind,
         server: one.then(|| rng.between(0, count) as usize),
-        lasts: Span::millis(pick(rng, &[10, 300, 3000])),
-        gap: Span::millis(pick(rng, &[0, 0, 30, 700])),
+        lasts: Span::millis(rng.pick(&[10, 300, 3000])),
+        gap: Span::millis(rng.pick(&[0, 0, 30, 700])),
     }
 }
 

@@ -1,10 +1,9 @@
 //! A client that caches counters with CLIENT TRACKING, until invalidation or disconnection.
 
-use super::connection::{Connection, ConnectionEvent};
 use super::record::PubSubRecord;
+use crate::client::{Client, Connection};
 use crate::counter_client::{TAGS, key, parse_redirect};
-use machine::{Event, Instant, Machine, Now, Out, Span};
-use sim::SimRng;
+use machine::Span;
 use sim::local_client::show;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -14,6 +13,7 @@ use wire::value::Value;
 const REST: Span = Span::millis(30);
 
 /// A client with a tracked cache of counter values.
+#[derive(Default)]
 pub(super) struct CachingClient {
     number: usize,
     servers: usize,
@@ -23,87 +23,28 @@ pub(super) struct CachingClient {
     redirect: Option<usize>,
     /// The counter it has asked for.
     asked: Option<(usize, usize)>,
-    rng: SimRng,
     record: Rc<RefCell<PubSubRecord>>,
-    connection: Connection,
-    next: Instant,
 }
 
 impl CachingClient {
     pub(super) fn new(
         number: usize,
-        (servers, raisers): (usize, usize),
-        random: &mut SimRng,
+        servers: usize,
+        counter_clients: usize,
         record: &Rc<RefCell<PubSubRecord>>,
     ) -> Self {
         CachingClient {
             number,
             servers,
-            counter_clients: raisers,
-            redirect: None,
-            asked: None,
-            rng: SimRng::new(random.next_u64()),
+            counter_clients,
             record: Rc::clone(record),
-            connection: Connection::new(),
-            next: Instant(0),
+            ..Self::default()
         }
-    }
-
-    fn wake(&mut self, now: Now, out: &mut Out) {
-        self.next = now.mono + Span(self.rng.between(1, REST.0));
-        let stays = self.record.borrow().closing;
-        // Switch servers only rarely: the values cached from this one are still valid.
-        let leaves = !stays && !self.connection.is_busy() && self.rng.one_in(200);
-        if self.connection.is_timed_out(now) || leaves {
-            self.connection.close(out);
-            self.forget();
-        }
-        if self.connection.is_down() {
-            let drawn = self.rng.between(0, self.servers as u64) as usize;
-            let server = self.redirect.take().unwrap_or(drawn);
-            return self.connection.connect(now, server, out);
-        }
-        if self.connection.is_busy() {
-            return;
-        }
-        let client = self.rng.between(0, self.counter_clients as u64) as usize;
-        let counter = (client, self.rng.between(0, TAGS as u64) as usize);
-        let record = self.record.borrow();
-        let cached =
-            record.caches.get(&self.number).is_some_and(|c| c.values.contains_key(&counter));
-        drop(record);
-        if cached {
-            return self.connection.send(now, "PING", out);
-        }
-        self.asked = Some(counter);
-        self.connection.send(now, &format!("GET {}", key(counter.0, counter.1)), out);
     }
 
     fn forget(&mut self) {
         self.asked = None;
         self.record.borrow_mut().caches.remove(&self.number);
-    }
-
-    fn on_reply(&mut self, value: &Value, out: &mut Out) {
-        if let Value::Push(parts) = value {
-            return self.invalidate(parts);
-        }
-        self.connection.answered();
-        let Some(counter) = self.asked.take() else { return };
-        if let Value::Error(text) = value {
-            // Nothing is cached yet, so this may be a replica or a primary without slots.
-            let none = !self.record.borrow().caches.contains_key(&self.number);
-            if none {
-                self.redirect = parse_redirect(text).map(|(server, _)| server);
-                self.connection.close(out);
-            }
-            return;
-        }
-        let server = self.connection.server();
-        let mut record = self.record.borrow_mut();
-        let cache = record.caches.entry(self.number).or_default();
-        cache.server = server;
-        cache.values.insert(counter, show(value));
     }
 
     fn invalidate(&mut self, parts: &[Value]) {
@@ -121,27 +62,65 @@ impl CachingClient {
     }
 }
 
-impl Machine for CachingClient {
-    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
-        if matches!(event, Event::Wake) && now.mono >= self.next {
-            return self.wake(now, out);
+impl Client for CachingClient {
+    fn on_wake(&mut self, conn: &mut Connection<'_>) {
+        conn.rest(REST);
+        let stays = self.record.borrow().closing;
+        // Switch servers only rarely: the values cached from this one are still valid.
+        let leaves = !stays && !conn.is_busy() && conn.rng.one_in(200);
+        if conn.is_timed_out() || leaves {
+            conn.close();
+            self.forget();
         }
-        match self.connection.handle_event(&event, out) {
-            Some(ConnectionEvent::Up) => {
-                self.connection.send(now, "HELLO 3", out);
-                self.connection.send(now, "CLIENT TRACKING ON", out);
-            }
-            Some(ConnectionEvent::Down) => self.forget(),
-            Some(ConnectionEvent::Received(values)) => {
-                for value in &values {
-                    self.on_reply(value, out);
-                }
-            }
-            None => {}
+        if conn.is_down() {
+            let drawn = conn.rng.below(self.servers);
+            let server = self.redirect.take().unwrap_or(drawn);
+            return conn.connect(server);
         }
+        if conn.is_busy() {
+            return;
+        }
+        let client = conn.rng.below(self.counter_clients);
+        let counter = (client, conn.rng.below(TAGS));
+        let record = self.record.borrow();
+        let cached =
+            record.caches.get(&self.number).is_some_and(|c| c.values.contains_key(&counter));
+        drop(record);
+        if cached {
+            return conn.send("PING");
+        }
+        self.asked = Some(counter);
+        conn.send(&format!("GET {}", key(counter.0, counter.1)));
     }
 
-    fn deadline(&self) -> Option<Instant> {
-        Some(self.next)
+    fn on_connect(&mut self, conn: &mut Connection<'_>) {
+        conn.send("HELLO 3");
+        conn.send("CLIENT TRACKING ON");
+    }
+
+    fn on_disconnect(&mut self, _: &mut Connection<'_>) {
+        self.forget();
+    }
+
+    fn on_reply(&mut self, reply: &Value, conn: &mut Connection<'_>) {
+        if let Value::Push(parts) = reply {
+            return self.invalidate(parts);
+        }
+        conn.answered();
+        let Some(counter) = self.asked.take() else { return };
+        if let Value::Error(text) = reply {
+            // Nothing is cached yet, so this may be a replica or a primary without slots.
+            let none = !self.record.borrow().caches.contains_key(&self.number);
+            if none {
+                self.redirect = parse_redirect(text).map(|(server, _)| server);
+                conn.close();
+            }
+            return;
+        }
+        let server = conn.server();
+        let mut record = self.record.borrow_mut();
+        let cache = record.caches.entry(self.number).or_default();
+        cache.server = server;
+        cache.values.insert(counter, show(reply));
     }
 }

@@ -1,11 +1,10 @@
 //! A publisher that sends batches of messages to changing servers.
 
 use super::PLAIN_CHANNELS;
-use super::connection::{Connection, ConnectionEvent};
 use super::record::{Channel, PubSubRecord};
+use crate::client::{Client, Connection};
 use crate::counter_client::{TAGS, parse_redirect};
-use machine::{Event, Instant, Machine, Now, Out, Span};
-use sim::SimRng;
+use machine::Span;
 use std::cell::RefCell;
 use std::rc::Rc;
 use wire::value::Value;
@@ -14,101 +13,72 @@ use wire::value::Value;
 const REST: Span = Span::millis(60);
 
 /// A client that publishes to random plain and shard channels.
+#[derive(Default)]
 pub(super) struct Publisher {
     servers: usize,
     /// The number of its connection.
-    voice: usize,
+    number: usize,
     /// The server and channel of a redirected publish.
     redirect: Option<(usize, Channel)>,
     /// The channels of publishes that await a reply.
     unanswered: Vec<Channel>,
-    rng: SimRng,
     record: Rc<RefCell<PubSubRecord>>,
-    connection: Connection,
-    next: Instant,
 }
 
 impl Publisher {
-    pub(super) fn new(
-        servers: usize,
-        random: &mut SimRng,
-        record: &Rc<RefCell<PubSubRecord>>,
-    ) -> Self {
-        Publisher {
-            servers,
-            voice: 0,
-            redirect: None,
-            unanswered: Vec::new(),
-            rng: SimRng::new(random.next_u64()),
-            record: Rc::clone(record),
-            connection: Connection::new(),
-            next: Instant(0),
-        }
+    pub(super) fn new(servers: usize, record: &Rc<RefCell<PubSubRecord>>) -> Self {
+        Publisher { servers, record: Rc::clone(record), ..Self::default() }
     }
 
-    fn wake(&mut self, now: Now, out: &mut Out) {
-        self.next = now.mono + Span(self.rng.between(1, REST.0));
-        if self.record.borrow().closing {
-            return;
-        }
-        let leaves = !self.connection.is_busy() && (self.redirect.is_some() || self.rng.one_in(20));
-        if self.connection.is_timed_out(now) || leaves {
-            self.connection.close(out);
-        }
-        if self.connection.is_down() {
-            let drawn = self.rng.between(0, self.servers as u64) as usize;
-            let server = self.redirect.map_or(drawn, |(server, _)| server);
-            return self.connection.connect(now, server, out);
-        }
-        if !self.connection.is_busy() {
-            for _ in 0..self.rng.between(1, 5) {
-                let sharded = !self.rng.one_in(3);
-                let most = if sharded { TAGS } else { PLAIN_CHANNELS };
-                let tag = self.rng.between(0, most as u64) as usize;
-                self.publish(now, Channel { sharded, tag }, out);
-            }
-        }
-    }
-
-    fn publish(&mut self, now: Now, channel: Channel, out: &mut Out) {
-        let text = self.record.borrow_mut().record_publish(self.voice, channel, now.mono.0);
+    fn publish(&mut self, channel: Channel, conn: &mut Connection<'_>) {
+        let text = self.record.borrow_mut().record_publish(self.number, channel, conn.now);
         self.unanswered.push(channel);
-        self.connection.send(now, &format!("{} {text}", channel.command("PUBLISH")), out);
-    }
-
-    fn answered(&mut self, value: &Value) {
-        self.connection.answered();
-        let channel = self.unanswered.remove(0);
-        if let Value::Error(text) = value {
-            self.redirect = parse_redirect(text).map(|(server, _)| (server, channel));
-        }
+        conn.send(&format!("{} {text}", channel.command("PUBLISH")));
     }
 }
 
-impl Machine for Publisher {
-    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
-        if matches!(event, Event::Wake) && now.mono >= self.next {
-            return self.wake(now, out);
+impl Client for Publisher {
+    fn on_wake(&mut self, conn: &mut Connection<'_>) {
+        conn.rest(REST);
+        if self.record.borrow().closing {
+            return;
         }
-        match self.connection.handle_event(&event, out) {
-            Some(ConnectionEvent::Up) => {
-                self.voice = self.record.borrow_mut().add_publisher();
-                self.unanswered.clear();
-                if let Some((_, channel)) = self.redirect.take() {
-                    self.publish(now, channel, out);
-                }
+        let leaves = !conn.is_busy() && (self.redirect.is_some() || conn.rng.one_in(20));
+        if conn.is_timed_out() || leaves {
+            conn.close();
+        }
+        if conn.is_down() {
+            let drawn = conn.rng.below(self.servers);
+            let server = self.redirect.map_or(drawn, |(server, _)| server);
+            return conn.connect(server);
+        }
+        if !conn.is_busy() {
+            for _ in 0..conn.rng.between(1, 5) {
+                let sharded = !conn.rng.one_in(3);
+                let most = if sharded { TAGS } else { PLAIN_CHANNELS };
+                let tag = conn.rng.below(most);
+                self.publish(Channel { sharded, tag }, conn);
             }
-            Some(ConnectionEvent::Down) => self.redirect = None,
-            Some(ConnectionEvent::Received(values)) => {
-                for value in &values {
-                    self.answered(value);
-                }
-            }
-            None => {}
         }
     }
 
-    fn deadline(&self) -> Option<Instant> {
-        Some(self.next)
+    fn on_connect(&mut self, conn: &mut Connection<'_>) {
+        self.number = self.record.borrow_mut().add_publisher();
+        self.unanswered.clear();
+        if let Some((_, channel)) = self.redirect.take() {
+            self.publish(channel, conn);
+        }
+    }
+
+    fn on_disconnect(&mut self, _: &mut Connection<'_>) {
+        self.redirect = None;
+    }
+
+    fn on_reply(&mut self, reply: &Value, conn: &mut Connection<'_>) {
+        conn.answered();
+        let channel = self.unanswered.remove(0);
+        if let Value::Error(text) = reply {
+            self.redirect = parse_redirect(text).map(|(server, _)| (server, channel));
+        }
     }
 }

@@ -3,6 +3,7 @@
 use super::counter_client::CounterClient;
 use super::plan::{CLIENTS, DeploymentSpec};
 use super::programs::{self, SENTINEL_FILE, SENTINEL_PORT, SERVER_FILE};
+use crate::client;
 use crate::counter_client::Journal;
 use crate::deployment::{Health, Outcome};
 use crate::lossless::{Directives, Lossless};
@@ -102,12 +103,8 @@ impl Deployment {
         }
         for number in 0..CLIENTS {
             let host = client_host(&mut site.world, number);
-            let (journal, rest) = (Rc::clone(&site.journal), shape.think_time);
-            let (sentinels, servers) = (sentinels.clone(), shape.servers);
-            site.world.start(host, move |seed| {
-                let (sentinels, journal) = (sentinels.clone(), Rc::clone(&journal));
-                Box::new(CounterClient::new((number, seed), rest, (sentinels, servers), journal))
-            });
+            let client = CounterClient::new(number, &sentinels, &site);
+            client::start(&mut site.world, host, client);
             site.clients.push(host);
         }
         let hosts = site.hosts();

@@ -142,19 +142,15 @@ impl Plan {
         };
         let full = Fault { kind: FaultKind::RestartOnFullDisk, ..fault(rng, &self.shape, false) };
         for fault in [full, wiped].into_iter().filter(|_| !self.single) {
-            let at = rng.between(0, self.faults.len() as u64 + 1) as usize;
+            let at = rng.below(self.faults.len() + 1);
             self.faults.insert(at, Fault { target: Target::Primary, ..fault });
         }
         self
     }
 }
 
-fn pick<T: Copy>(rng: &mut SimRng, of: &[T]) -> T {
-    of[rng.between(0, of.len() as u64) as usize]
-}
-
 fn shape(rng: &mut SimRng) -> DeploymentSpec {
-    let sentinels = pick(rng, &[3, 3, 5]);
+    let sentinels = rng.pick(&[3, 3, 5]);
     let majority = sentinels / 2 + 1;
     DeploymentSpec {
         servers: SERVERS,
@@ -162,20 +158,20 @@ fn shape(rng: &mut SimRng) -> DeploymentSpec {
         quorum: if rng.one_in(4) { rng.between(1, 4) as usize } else { 2 }.min(majority),
         colocated: rng.one_in(2),
         files: !rng.one_in(4),
-        save: pick(rng, &["", FREQUENT_SAVES, "3600 1"]),
-        down_after: Span::millis(pick(rng, &[1000, 2000, 3000])),
-        failover_timeout: Span::millis(pick(rng, &[3000, 3000, 5000])),
-        latency: pick(rng, &[Span::micros(200), Span::millis(2), Span::millis(20)]),
-        think_time: pick(rng, &[Span::millis(300), Span::millis(800)]),
+        save: rng.pick(&["", FREQUENT_SAVES, "3600 1"]),
+        down_after: Span::millis(rng.pick(&[1000, 2000, 3000])),
+        failover_timeout: Span::millis(rng.pick(&[3000, 3000, 5000])),
+        latency: rng.pick(&[Span::micros(200), Span::millis(2), Span::millis(20)]),
+        think_time: rng.pick(&[Span::millis(300), Span::millis(800)]),
         aof: Aof::default(),
         lossless: None,
     }
 }
 
 fn fault(rng: &mut SimRng, shape: &DeploymentSpec, calm: bool) -> Fault {
-    let sentinel = Target::Sentinel(rng.between(0, shape.sentinels as u64) as usize);
-    let server = Target::Server(rng.between(0, SERVERS as u64) as usize);
-    let whom = pick(rng, &[Target::Primary, Target::Primary, server, sentinel]);
+    let sentinel = Target::Sentinel(rng.below(shape.sentinels));
+    let server = Target::Server(rng.below(SERVERS));
+    let whom = rng.pick(&[Target::Primary, Target::Primary, server, sentinel]);
     let kind = match rng.between(0, 21) {
         0..=3 => FaultKind::Kill { wiped: whom == Target::Primary && rng.one_in(3) },
         4 | 5 => FaultKind::Pause,

@@ -9,6 +9,7 @@ use super::invariants::{
 use super::operations;
 use super::plan::{CLIENTS, DeploymentSpec, Fault, FaultKind, Plan, Target};
 use super::wait_client::{Violation, WaitClient};
+use crate::client;
 use crate::counter_client::key;
 use crate::deployment::Outcome;
 use crate::invariants::{Acknowledged, check_history};
@@ -57,9 +58,11 @@ impl Run {
     pub(crate) fn execute(&mut self, plan: &Plan) -> Outcome<RunStats> {
         let violation = Violation::default();
         for server in (0..plan.shape.servers).filter(|_| plan.waits) {
-            let shared = violation.clone();
-            let make = move |seed| Box::new(WaitClient::new(server, seed, shared.clone())) as _;
-            self.site.world.start(self.site.clients[0], make);
+            client::start(
+                &mut self.site.world,
+                self.site.clients[0],
+                WaitClient::new(server, &violation),
+            );
         }
         let outcome = self.run_faults(plan);
         violation.take().map_or(Ok(()), Err)?;

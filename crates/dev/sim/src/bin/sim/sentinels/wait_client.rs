@@ -3,9 +3,8 @@
 //! A client stays with one server, whatever its role. It writes, pauses for long enough that the
 //! server's data may be replaced, and then sends WAIT and reads the key in one transaction.
 
-use crate::pubsub::{Connection, ConnectionEvent};
-use machine::{Event, Instant, Machine, Now, Out, Span};
-use sim::SimRng;
+use crate::client::{Client, Connection};
+use machine::Span;
 use sim::local_client::show;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -18,42 +17,61 @@ const LONGEST_PAUSE: Span = Span::secs(3);
 /// The first violation.
 pub(super) type Violation = Rc<RefCell<Option<String>>>;
 
+#[derive(Clone)]
 pub(super) struct WaitClient {
     server: usize,
-    rng: SimRng,
     violation: Violation,
-    connection: Connection,
     /// The value that the server has accepted, until WAIT confirms it or fails.
     written: Option<i64>,
-    next: Instant,
 }
 
 impl WaitClient {
-    pub(super) fn new(server: usize, seed: u64, violation: Violation) -> Self {
-        let (rng, connection) = (SimRng::new(seed), Connection::new());
-        WaitClient { server, rng, violation, connection, written: None, next: Instant(0) }
+    pub(super) fn new(server: usize, violation: &Violation) -> Self {
+        WaitClient { server, violation: Rc::clone(violation), written: None }
     }
 
-    fn send(&mut self, now: Now, out: &mut Out) {
-        let key = format!("wait:{}:{}", self.server, self.connection.connection());
-        self.next = now.mono + LONGEST_PAUSE;
-        match self.written {
-            None => self.connection.send(now, &format!("INCR {key}"), out),
-            Some(_) => {
-                let commands = ["MULTI", "WAIT 1 0", &format!("GET {key}"), "EXEC"];
-                for words in &commands {
-                    self.connection.send(now, words, out);
-                }
-            }
+    fn send(&mut self, conn: &mut Connection<'_>) {
+        let key = format!("wait:{}:{}", self.server, conn.number());
+        conn.wake_in(LONGEST_PAUSE);
+        if self.written.is_none() {
+            return conn.send(&format!("INCR {key}"));
+        }
+        for words in ["MULTI", "WAIT 1 0", &format!("GET {key}"), "EXEC"] {
+            conn.send(words);
+        }
+    }
+}
+
+impl Client for WaitClient {
+    fn on_wake(&mut self, conn: &mut Connection<'_>) {
+        if conn.is_busy() {
+            self.written = None;
+            conn.wake_in(LONGEST_PAUSE);
+            conn.connect(self.server);
+        } else {
+            self.send(conn);
         }
     }
 
-    fn on_last_reply(&mut self, now: Now, reply: &Value) {
-        self.next = now.mono + RETRY;
+    fn on_connect(&mut self, conn: &mut Connection<'_>) {
+        self.send(conn);
+    }
+
+    fn on_disconnect(&mut self, conn: &mut Connection<'_>) {
+        conn.wake_in(RETRY);
+    }
+
+    fn on_reply(&mut self, reply: &Value, conn: &mut Connection<'_>) {
+        conn.answered();
+        if conn.is_busy() {
+            return;
+        }
+        conn.wake_in(RETRY);
         match (self.written, reply) {
             (None, Value::Integer(value)) => {
                 self.written = Some(*value);
-                self.next = now.mono + Span(self.rng.between(0, LONGEST_PAUSE.0));
+                let pause = Span(conn.rng.between(0, LONGEST_PAUSE.0));
+                conn.wake_in(pause);
             }
             (Some(written), Value::Array(replies)) => match &replies[..] {
                 // Replicas take a moment to attach after the data was replaced.
@@ -67,32 +85,5 @@ impl WaitClient {
             },
             _ => {}
         }
-    }
-}
-
-impl Machine for WaitClient {
-    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
-        match self.connection.handle_event(&event, out) {
-            Some(ConnectionEvent::Up) => self.send(now, out),
-            Some(ConnectionEvent::Down) => self.next = now.mono + RETRY,
-            Some(ConnectionEvent::Received(replies)) => {
-                for _ in &replies {
-                    self.connection.answered();
-                }
-                if let Some(reply) = replies.last().filter(|_| !self.connection.is_busy()) {
-                    self.on_last_reply(now, reply);
-                }
-            }
-            None if !matches!(event, Event::Wake) || now.mono < self.next => {}
-            None if self.connection.is_busy() => {
-                (self.written, self.next) = (None, now.mono + LONGEST_PAUSE);
-                self.connection.connect(now, self.server, out);
-            }
-            None => self.send(now, out),
-        }
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        Some(self.next)
     }
 }

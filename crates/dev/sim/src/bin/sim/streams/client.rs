@@ -1,10 +1,9 @@
 //! A cluster client that sends a [`Role`]'s requests to the owner of its stream.
 
 use super::role::Role;
+use crate::client::{Client, Connection};
 use crate::counter_client::{Journal, parse_redirect};
-use crate::pubsub::{Connection, ConnectionEvent};
-use machine::{Event, Instant, Machine, Now, Out, Span};
-use sim::SimRng;
+use machine::{Instant, Span};
 use std::cell::RefCell;
 use std::rc::Rc;
 use wire::value::Value;
@@ -17,7 +16,7 @@ const TRANSIENT_ERRORS: [&str; 6] =
     ["CLUSTERDOWN", "LOADING", "MISCONF", "NOREPLICAS", "TRYAGAIN", "UNBLOCKED"];
 
 /// The connection and redirect state of one stream client.
-pub(super) struct Client {
+pub(super) struct StreamClient {
     role: Role,
     servers: usize,
     /// Where it was sent, and whether by ASK.
@@ -26,98 +25,77 @@ pub(super) struct Client {
     asking: bool,
     /// It has asked for something that blocks.
     blocked: bool,
-    rng: SimRng,
     journal: Rc<RefCell<Journal>>,
-    connection: Connection,
-    next: Instant,
 }
 
-impl Client {
-    pub(super) fn new(
-        role: Role,
-        servers: usize,
-        random: &mut SimRng,
-        journal: &Rc<RefCell<Journal>>,
-    ) -> Self {
-        Client {
-            role,
-            servers,
-            redirect: None,
-            asking: false,
-            blocked: false,
-            rng: SimRng::new(random.next_u64()),
-            journal: Rc::clone(journal),
-            connection: Connection::new(),
-            next: Instant(0),
-        }
+impl StreamClient {
+    pub(super) fn new(role: Role, servers: usize, journal: &Rc<RefCell<Journal>>) -> Self {
+        role.blocked_at(None);
+        let journal = Rc::clone(journal);
+        StreamClient { role, servers, redirect: None, asking: false, blocked: false, journal }
     }
 
-    fn wake(&mut self, now: Now, out: &mut Out) {
+    fn set_blocked(&mut self, blocked: bool, conn: &Connection<'_>) {
+        self.blocked = blocked;
+        self.role.blocked_at(blocked.then_some(conn.server()));
+    }
+
+    fn ask(&mut self, conn: &mut Connection<'_>) {
+        if std::mem::take(&mut self.asking) {
+            conn.send("ASKING");
+        }
+        conn.send(&self.role.request());
+        self.set_blocked(self.role.blocks(), conn);
+    }
+}
+
+impl Client for StreamClient {
+    fn on_wake(&mut self, conn: &mut Connection<'_>) {
         let rest = if self.role.produces() { PRODUCERS_REST } else { REST };
-        self.next = now.mono + Span(self.rng.between(1, rest.0));
+        conn.rest(rest);
         if self.blocked || self.role.produces() && self.journal.borrow().writes_paused {
             return;
         }
-        if self.connection.is_down() || self.connection.is_timed_out(now) {
-            let drawn = self.rng.between(0, self.servers as u64) as usize;
+        if conn.is_down() || conn.is_timed_out() {
+            let drawn = conn.rng.below(self.servers);
             let (server, asking) = self.redirect.take().unwrap_or((drawn, false));
             self.asking = asking;
-            self.connection.connect(now, server, out);
-        } else if !self.connection.is_busy() {
-            self.ask(now, out);
+            conn.connect(server);
+        } else if !conn.is_busy() {
+            self.ask(conn);
         }
     }
 
-    fn ask(&mut self, now: Now, out: &mut Out) {
-        if std::mem::take(&mut self.asking) {
-            self.connection.send(now, "ASKING", out);
-        }
-        self.connection.send(now, &self.role.request(), out);
-        self.blocked = self.role.blocks();
+    fn on_connect(&mut self, conn: &mut Connection<'_>) {
+        self.ask(conn);
     }
 
-    fn on_reply(&mut self, reply: &Value, out: &mut Out) {
-        self.connection.answered();
-        if self.connection.is_busy() {
+    fn on_disconnect(&mut self, conn: &mut Connection<'_>) {
+        self.set_blocked(false, conn);
+    }
+
+    fn on_reply(&mut self, reply: &Value, conn: &mut Connection<'_>) {
+        conn.answered();
+        if conn.is_busy() {
             // The answer to ASKING.
             return;
         }
-        self.blocked = false;
+        self.set_blocked(false, conn);
         if let Value::Error(text) = reply {
             self.redirect = parse_redirect(text);
             if self.redirect.is_some()
                 || TRANSIENT_ERRORS.iter().any(|code| text.starts_with(code.as_bytes()))
             {
-                return self.connection.close(out);
+                return conn.close();
             }
         }
-        if let Err(why) = self.role.answered(reply, &mut self.rng) {
-            let complaint =
-                format!("{} at {}: {why}", self.role.request(), self.connection.server());
+        if let Err(why) = self.role.answered(reply, conn.rng) {
+            let complaint = format!("{} at {}: {why}", self.role.request(), conn.server());
             self.journal.borrow_mut().violation.get_or_insert(complaint);
         }
     }
-}
 
-impl Machine for Client {
-    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
-        if matches!(event, Event::Wake) && now.mono >= self.next {
-            self.wake(now, out);
-        }
-        match self.connection.handle_event(&event, out) {
-            Some(ConnectionEvent::Up) => self.ask(now, out),
-            Some(ConnectionEvent::Down) => self.blocked = false,
-            Some(ConnectionEvent::Received(replies)) => {
-                for reply in &replies {
-                    self.on_reply(reply, out);
-                }
-            }
-            None => {}
-        }
-        self.role.blocked_at(self.blocked.then_some(self.connection.server()));
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        (!self.blocked).then_some(self.next)
+    fn deadline(&self, timer: Instant, _: bool) -> Option<Instant> {
+        (!self.blocked).then_some(timer)
     }
 }
