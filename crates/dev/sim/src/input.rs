@@ -226,10 +226,7 @@ impl Process {
             }
             bytes.drain(..self.out.take_consumed());
             let want = self.out.take_body_request();
-            self.perform_actions(core);
-            if !self.out.holds_writes() {
-                self.emit(core);
-            }
+            self.finish_call(core);
             let Some(len) = want else { break };
             if bytes.len() < len {
                 if let Some(conn) = self.conn(id) {
@@ -256,9 +253,6 @@ impl Process {
         {
             conn.body = Some((Vec::new(), len));
         }
-        self.perform_actions(core);
-        if !self.out.holds_writes() {
-            self.emit(core);
-        }
+        self.finish_call(core);
     }
 }

@@ -30,7 +30,7 @@ pub struct ClientQueue {
 /// The state machine that sends the requests in a [`ClientQueue`] and stores the replies there.
 pub struct LocalClient {
     target: SocketAddr,
-    desk: Rc<RefCell<ClientQueue>>,
+    queue: Rc<RefCell<ClientQueue>>,
     conn: Option<ConnId>,
     connecting: bool,
     next: Instant,
@@ -44,14 +44,14 @@ const RECONNECT_DELAY: Span = Span::millis(50);
 
 impl LocalClient {
     /// A client of the server at `target`.
-    pub fn new(target: SocketAddr, desk: Rc<RefCell<ClientQueue>>) -> Self {
-        LocalClient { target, desk, conn: None, connecting: false, next: Instant(0), polls: true }
+    pub fn new(target: SocketAddr, queue: Rc<RefCell<ClientQueue>>) -> Self {
+        LocalClient { target, queue, conn: None, connecting: false, next: Instant(0), polls: true }
     }
 
     /// Creates a client that checks its queue only after [`World::wake`](crate::World::wake).
     /// Polling would be most of the events of a long run.
-    pub fn on_demand(target: SocketAddr, desk: Rc<RefCell<ClientQueue>>) -> Self {
-        LocalClient { polls: false, ..LocalClient::new(target, desk) }
+    pub fn on_demand(target: SocketAddr, queue: Rc<RefCell<ClientQueue>>) -> Self {
+        LocalClient { polls: false, ..LocalClient::new(target, queue) }
     }
 
     fn wake(&mut self, now: Now, out: &mut Out) {
@@ -63,16 +63,16 @@ impl LocalClient {
             }
             return;
         };
-        let mut desk = self.desk.borrow_mut();
-        self.next = now.mono + desk.poll_interval.unwrap_or(POLL_INTERVAL);
-        if std::mem::take(&mut desk.disconnect) {
+        let mut queue = self.queue.borrow_mut();
+        self.next = now.mono + queue.poll_interval.unwrap_or(POLL_INTERVAL);
+        if std::mem::take(&mut queue.disconnect) {
             return out.close(conn);
         }
-        while let Some(bytes) = desk.outgoing.pop_front() {
+        while let Some(bytes) = queue.outgoing.pop_front() {
             out.queue(conn, &bytes);
         }
-        if let Some(chatter) = &mut desk.load_generator {
-            out.queue(conn, &chatter());
+        if let Some(generate) = &mut queue.load_generator {
+            out.queue(conn, &generate());
         }
     }
 }
@@ -84,20 +84,20 @@ impl Machine for LocalClient {
             Event::Connected { conn, .. } => {
                 (self.conn, self.connecting) = (Some(conn), false);
                 self.next = now.mono;
-                let mut desk = self.desk.borrow_mut();
-                desk.connected = true;
-                desk.connections += 1;
+                let mut queue = self.queue.borrow_mut();
+                queue.connected = true;
+                queue.connections += 1;
             }
             Event::ConnectFailed { .. } => self.connecting = false,
             Event::Closed { .. } => {
                 self.conn = None;
-                self.desk.borrow_mut().connected = false;
+                self.queue.borrow_mut().connected = false;
             }
             Event::Received { conn, bytes } => match take(bytes) {
                 Some((values, taken)) => {
-                    let mut desk = self.desk.borrow_mut();
-                    if desk.load_generator.is_none() {
-                        desk.replies.extend(values);
+                    let mut queue = self.queue.borrow_mut();
+                    if queue.load_generator.is_none() {
+                        queue.replies.extend(values);
                     }
                     out.consumed(taken);
                 }
@@ -111,8 +111,8 @@ impl Machine for LocalClient {
         if self.polls || self.conn.is_none() {
             return Some(self.next);
         }
-        let desk = self.desk.borrow();
-        (desk.disconnect || !desk.outgoing.is_empty()).then_some(Instant(0))
+        let queue = self.queue.borrow();
+        (queue.disconnect || !queue.outgoing.is_empty()).then_some(Instant(0))
     }
 }
 

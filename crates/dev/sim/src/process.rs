@@ -44,6 +44,7 @@ pub(crate) enum Incoming {
 }
 
 /// A process's view of its end of a stream.
+#[derive(Default)]
 pub(crate) struct Conn {
     pub(crate) stream: StreamId,
     pub(crate) side: usize,
@@ -247,6 +248,11 @@ impl Process {
     pub(crate) fn call(&mut self, event: Event<'_>, core: &mut Core) {
         let Some(machine) = &mut self.machine else { return };
         machine.handle(self.now, event, &mut self.out);
+        self.finish_call(core);
+    }
+
+    /// Executes the actions of a call, and writes its output unless that is held back.
+    pub(crate) fn finish_call(&mut self, core: &mut Core) {
         self.perform_actions(core);
         if !self.out.holds_writes() {
             self.emit(core);
@@ -263,21 +269,7 @@ impl Process {
             self.conns.push(None);
             ConnId(self.conns.len() as u32 - 1)
         });
-        self.conns[id.0 as usize] = Some(Conn {
-            stream,
-            side,
-            rest: Vec::new(),
-            body: None,
-            announced: false,
-            paused: false,
-            at_eof: false,
-            offer: false,
-            queued: false,
-            tell_drained: false,
-            gated: false,
-            closing: false,
-            is_closed_by_peer: false,
-        });
+        self.conns[id.0 as usize] = Some(Conn { stream, side, ..Conn::default() });
         id
     }
 

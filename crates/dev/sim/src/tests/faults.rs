@@ -142,6 +142,10 @@ impl Pair {
         assert!(found, "{host} never logged {text}: {:?}", self.lines(host).last());
     }
 
+    fn has_no_gap(&self) -> bool {
+        self.got().into_iter().zip(1..).all(|(got, sent)| got == sent)
+    }
+
     /// The numbers that the sink got.
     fn got(&self) -> Vec<u32> {
         let lines = self.lines("sink");
@@ -152,7 +156,7 @@ impl Pair {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    let story = |seed| {
+    let transcript = |seed| {
         let mut pair = pair(seed);
         pair.world.cut(pair.hosts[0], pair.hosts[1]);
         pair.world.run_for(Span::millis(300));
@@ -164,8 +168,8 @@ fn the_same_seed_gives_the_same_run() {
         pair.world.run_for(Span::secs(1));
         pair.world.transcript().to_vec()
     };
-    assert!(story(3) == story(3));
-    assert!(story(3) != story(4));
+    assert!(transcript(3) == transcript(3));
+    assert!(transcript(3) != transcript(4));
 }
 
 #[test]
@@ -179,9 +183,8 @@ fn after_a_kill_sent_data_arrives_before_the_close() {
         let before = pair.got().len() as u32;
         pair.world.resume(pair.sink);
         pair.wait("sink", "closed Remote");
-        let got = pair.got();
-        assert!(got.len() as u32 >= before + 19);
-        assert!(got.iter().copied().eq(1..=got.len() as u32));
+        assert!(pair.got().len() as u32 >= before + 19);
+        assert!(pair.has_no_gap());
     }
 }
 
@@ -205,8 +208,7 @@ fn a_partition_stalls_and_loses_nothing() {
     assert_eq!(pair.got().len(), before);
     pair.world.heal(pair.hosts[0], pair.hosts[1]);
     pair.wait("sink", "got 001900");
-    let got = pair.got();
-    assert!(got.iter().copied().eq(1..=got.len() as u32));
+    assert!(pair.has_no_gap());
     assert_eq!(pair.count("sink", "closed"), 0);
 }
 
@@ -289,6 +291,5 @@ fn a_pause_holds_everything_back_and_nothing_is_lost() {
     assert_eq!(pair.got().len(), before);
     pair.world.resume(pair.sink);
     pair.wait("sink", "got 001000");
-    let got = pair.got();
-    assert!(got.iter().copied().eq(1..=got.len() as u32));
+    assert!(pair.has_no_gap());
 }
