@@ -4,6 +4,7 @@
 //! request without a reply may or may not have run. In outage runs it also sends WAITAOF
 //! occasionally.
 
+use crate::deployment::Outcome;
 use crate::server::{NodeView, PORT, ip, new_ip, server_at};
 use machine::{Action, ConnId, Event, Instant, Machine, Now, Out, Span, Token};
 use sim::SimRng;
@@ -65,14 +66,6 @@ pub(crate) struct CounterRead {
     pub(crate) at: u64,
 }
 
-/// A write that WAITAOF confirmed on the primary and all replicas.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct FsyncedWrite {
-    pub(crate) client: usize,
-    pub(crate) tag: usize,
-    pub(crate) value: i64,
-}
-
 /// The clients' requests and replies, for the invariant checkers.
 #[derive(Default)]
 pub(crate) struct Journal {
@@ -80,9 +73,10 @@ pub(crate) struct Journal {
     pub(crate) reads: Vec<CounterRead>,
     /// Acknowledgements received through proxies; the server is unknown.
     pub(crate) proxy_acks: Vec<Ack>,
-    /// The first violation reported by a proxy or stream client.
+    /// The first violation reported by a client.
     pub(crate) violation: Option<String>,
-    pub(crate) fsynced: Vec<FsyncedWrite>,
+    /// The writes that WAITAOF confirmed on the primary and all replicas.
+    pub(crate) fsynced: Vec<Ack>,
     /// Number of INCRs sent per counter: an upper bound on its value.
     pub(crate) attempts: BTreeMap<(usize, usize), i64>,
     /// The latest reply that was an error, by client and tag.
@@ -91,6 +85,19 @@ pub(crate) struct Journal {
     pub(crate) writes_paused: bool,
     /// Servers that have a new address.
     pub(crate) moved: BTreeSet<usize>,
+}
+
+impl Journal {
+    /// Records an attempt to increment a counter, and returns the command.
+    pub(crate) fn increment(&mut self, client: usize, tag: usize) -> String {
+        *self.attempts.entry((client, tag)).or_default() += 1;
+        format!("INCR {}", key(client, tag))
+    }
+
+    /// Fails with the first violation that a client has reported.
+    pub(crate) fn check(&self) -> Outcome<()> {
+        self.violation.clone().map_or(Ok(()), Err)
+    }
 }
 
 enum State {
@@ -103,22 +110,13 @@ enum State {
 #[derive(Clone, Copy)]
 enum Request {
     Slots,
-    Incr {
-        tag: usize,
-        sent: u64,
-        asking: bool,
-    },
-    Get {
-        client: usize,
-        tag: usize,
-        sent: u64,
-    },
-    /// WAITAOF.
-    WaitAof(FsyncedWrite),
+    Incr { tag: usize, asking: bool },
+    Get { client: usize, tag: usize },
+    WaitAof(Ack),
 }
 
 /// The workload of the counter clients.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct Workload {
     /// The longest rest between two requests.
     pub(crate) rest: Span,
@@ -126,15 +124,15 @@ pub(crate) struct Workload {
     pub(crate) reads: usize,
     /// If set, clients send WAITAOF for the primary and this many replicas.
     pub(crate) disks: Option<usize>,
+    pub(crate) journal: Rc<RefCell<Journal>>,
+    pub(crate) views: Vec<Rc<RefCell<NodeView>>>,
 }
 
 /// A cluster-aware client that increments its own counters.
 pub(crate) struct CounterClient {
     number: usize,
-    journal: Rc<RefCell<Journal>>,
-    views: Vec<Rc<RefCell<NodeView>>>,
     rng: SimRng,
-    habits: Workload,
+    workload: Workload,
     conns: BTreeMap<usize, ConnId>,
     owners: Vec<Option<usize>>,
     state: State,
@@ -144,54 +142,46 @@ pub(crate) struct CounterClient {
     hops: u32,
     /// Counts connection attempts, to recognize stale results.
     calls: u64,
+    sent: u64,
     next: Instant,
 }
 
 impl CounterClient {
-    pub(crate) fn new(
-        number: usize,
-        seed: u64,
-        habits: Workload,
-        journal: Rc<RefCell<Journal>>,
-        views: Vec<Rc<RefCell<NodeView>>>,
-    ) -> Self {
+    pub(crate) fn new(number: usize, seed: u64, workload: &Workload) -> Self {
         CounterClient {
             number,
-            journal,
-            views,
             rng: SimRng::new(seed),
-            habits,
+            workload: workload.clone(),
             conns: BTreeMap::new(),
             owners: Vec::new(),
             state: State::Rest,
             target: 0,
             hops: 0,
             calls: 0,
+            sent: 0,
             next: Instant(0),
         }
     }
 
     fn begin(&mut self, now: Now, out: &mut Out) {
-        if self.journal.borrow().writes_paused {
+        if self.workload.journal.borrow().writes_paused {
             return self.rest(now, PAUSE);
         }
         self.hops = 0;
         let tag = self.rng.below(TAGS);
         if self.owners.is_empty() {
-            self.owners = apart(&self.views);
+            self.owners = apart(&self.workload.views);
         }
-        let reads = self.habits.reads;
+        let reads = self.workload.reads;
         let look = reads > 0 && self.rng.one_in(3);
         match self.owners.get(usize::from(slot_of(tag))).copied().flatten() {
             Some(server) if look => {
                 let client = self.rng.below(reads);
-                self.ask(now, server, Request::Get { client, tag, sent: 0 }, out);
+                self.ask(now, server, Request::Get { client, tag }, out);
             }
-            Some(server) => {
-                self.ask(now, server, Request::Incr { tag, sent: 0, asking: false }, out)
-            }
+            Some(server) => self.ask(now, server, Request::Incr { tag, asking: false }, out),
             None => {
-                let server = self.rng.below(self.views.len());
+                let server = self.rng.below(self.workload.views.len());
                 self.ask(now, server, Request::Slots, out);
             }
         }
@@ -206,7 +196,7 @@ impl CounterClient {
             None => {
                 self.calls += 1;
                 self.state = State::Calling(what);
-                let moved = self.journal.borrow().moved.contains(&server);
+                let moved = self.workload.journal.borrow().moved.contains(&server);
                 let ip = if moved { new_ip(server) } else { ip(server) };
                 let to = SocketAddr::new(ip, PORT);
                 out.act(Action::Connect { token: Token(self.calls), to, from: None });
@@ -215,28 +205,20 @@ impl CounterClient {
     }
 
     fn send(&mut self, now: Now, conn: ConnId, what: Request, out: &mut Out) {
-        let (words, what) = match what {
-            Request::Slots => (String::from("CLUSTER SLOTS"), what),
-            Request::Get { client, tag, .. } => {
-                let sent = now.mono.0;
-                (format!("GET {}", key(client, tag)), Request::Get { client, tag, sent })
-            }
+        if let Request::Incr { asking: true, .. } = what {
+            out.queue(conn, &request("ASKING"));
+        }
+        let Workload { disks, journal, .. } = &self.workload;
+        let words = match what {
+            Request::Slots => String::from("CLUSTER SLOTS"),
+            Request::Get { client, tag } => format!("GET {}", key(client, tag)),
             Request::WaitAof(_) => {
-                let (replicas, most) =
-                    (self.habits.disks.unwrap_or(0), WAITAOF_TIMEOUTS.0.as_millis());
-                (format!("WAITAOF 1 {replicas} {most}"), what)
+                format!("WAITAOF 1 {} {}", disks.unwrap_or(0), WAITAOF_TIMEOUTS.0.as_millis())
             }
-            Request::Incr { tag, asking, .. } => {
-                if asking {
-                    out.queue(conn, &request("ASKING"));
-                }
-                *self.journal.borrow_mut().attempts.entry((self.number, tag)).or_default() += 1;
-                let words = format!("INCR {}", key(self.number, tag));
-                (words, Request::Incr { tag, sent: now.mono.0, asking })
-            }
+            Request::Incr { tag, .. } => journal.borrow_mut().increment(self.number, tag),
         };
         out.queue(conn, &request(&words));
-        self.state = State::Waiting(what);
+        (self.state, self.sent) = (State::Waiting(what), now.mono.0);
     }
 
     fn rest(&mut self, now: Now, span: Span) {
@@ -246,7 +228,7 @@ impl CounterClient {
 
     /// Schedules the next request after a success.
     fn go_on(&mut self, now: Now) {
-        let rest = self.rng.between(1, self.habits.rest.0);
+        let rest = self.rng.between(1, self.workload.rest.0);
         self.rest(now, Span(rest));
     }
 
@@ -258,20 +240,21 @@ impl CounterClient {
 
     fn reply(&mut self, now: Now, value: &Value, out: &mut Out) {
         let State::Waiting(asked) = std::mem::replace(&mut self.state, State::Rest) else { return };
+        let (journal, sent, at) = (Rc::clone(&self.workload.journal), self.sent, now.mono.0);
         match (asked, value) {
             (Request::Slots, Value::Array(ranges)) => {
                 self.owners = owners(ranges);
                 self.go_on(now);
             }
-            (Request::Get { client, tag, sent }, value) if number(value).is_some() => {
-                let (value, at) = (number(value).unwrap_or_default(), now.mono.0);
-                self.journal.borrow_mut().reads.push(CounterRead { client, tag, value, sent, at });
+            (Request::Get { client, tag }, value) => {
+                let Some(value) = number(value) else { return self.fail(now) };
+                journal.borrow_mut().reads.push(CounterRead { client, tag, value, sent, at });
                 self.go_on(now);
             }
             (Request::WaitAof(kept), Value::Array(disks)) => {
-                let all = [1, self.habits.disks.unwrap_or(0) as i64].map(Value::Integer);
+                let all = [1, self.workload.disks.unwrap_or(0) as i64].map(Value::Integer);
                 if *disks == all {
-                    self.journal.borrow_mut().fsynced.push(kept);
+                    journal.borrow_mut().fsynced.push(kept);
                 }
                 self.go_on(now);
             }
@@ -279,22 +262,20 @@ impl CounterClient {
                 // The answer to ASKING.
                 self.state = State::Waiting(asked);
             }
-            (Request::Incr { tag, sent, asking }, Value::Integer(value)) => {
-                let epoch = self.views[self.target].borrow().epoch_for(slot_of(tag));
+            (Request::Incr { tag, asking }, Value::Integer(value)) => {
+                let epoch = self.workload.views[self.target].borrow().epoch_for(slot_of(tag));
                 let (client, server) = (self.number, self.target);
-                let at = now.mono.0;
                 let ack = Ack { client, tag, value: *value, server, epoch, asking, sent, at };
-                self.journal.borrow_mut().acks.push(ack);
-                if self.habits.disks.is_some() && self.rng.one_in(30) {
+                journal.borrow_mut().acks.push(ack);
+                if self.workload.disks.is_some() && self.rng.one_in(30) {
                     // WAITAOF must use the connection that wrote.
-                    let kept = FsyncedWrite { client, tag, value: *value };
-                    return self.ask(now, server, Request::WaitAof(kept), out);
+                    return self.ask(now, server, Request::WaitAof(ack), out);
                 }
                 self.go_on(now);
             }
             (Request::Incr { tag, .. }, Value::Error(text)) => match parse_redirect(text) {
                 Some((server, asking))
-                    if server < self.views.len()
+                    if server < self.workload.views.len()
                         && server != self.target
                         && self.hops < MAX_REDIRECTS =>
                 {
@@ -304,11 +285,11 @@ impl CounterClient {
                     {
                         *owner = Some(server);
                     }
-                    self.ask(now, server, Request::Incr { tag, sent: 0, asking }, out);
+                    self.ask(now, server, Request::Incr { tag, asking }, out);
                 }
                 _ => {
                     let text = String::from_utf8_lossy(text).into_owned();
-                    self.journal.borrow_mut().last_errors.insert((self.number, tag), text);
+                    journal.borrow_mut().last_errors.insert((self.number, tag), text);
                     self.fail(now);
                 }
             },
@@ -317,11 +298,9 @@ impl CounterClient {
     }
 
     fn closed(&mut self, now: Now, conn: ConnId) {
-        let Some(server) = self.conns.iter().find(|(_, c)| **c == conn).map(|(s, _)| *s) else {
-            return;
-        };
-        self.conns.remove(&server);
-        if server == self.target && matches!(self.state, State::Waiting(_)) {
+        let is_target = self.conns.get(&self.target) == Some(&conn);
+        self.conns.retain(|_, other| *other != conn);
+        if is_target && matches!(self.state, State::Waiting(_)) {
             self.fail(now);
         }
     }
@@ -345,34 +324,29 @@ impl Machine for CounterClient {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         match event {
             Event::Wake if now.mono >= self.next => self.wake(now, out),
-            Event::Connected { conn, token, .. } => {
-                let wanted = token.0 == self.calls;
-                match self.state {
-                    State::Calling(what) if wanted => {
-                        self.conns.insert(self.target, conn);
-                        self.next = now.mono + REPLY_TIMEOUT;
-                        self.send(now, conn, what, out);
-                    }
-                    _ => out.close(conn),
+            Event::Connected { conn, token, .. } => match self.state {
+                State::Calling(what) if token.0 == self.calls => {
+                    self.conns.insert(self.target, conn);
+                    self.next = now.mono + REPLY_TIMEOUT;
+                    self.send(now, conn, what, out);
                 }
-            }
+                _ => out.close(conn),
+            },
             Event::ConnectFailed { token, .. }
                 if token.0 == self.calls && matches!(self.state, State::Calling(_)) =>
             {
                 self.fail(now);
             }
             Event::Closed { conn, .. } => self.closed(now, conn),
-            Event::Received { conn, bytes } => match take(bytes) {
-                Some((values, taken)) => {
-                    out.consumed(taken);
-                    if self.conns.get(&self.target) == Some(&conn) {
-                        for value in &values {
-                            self.reply(now, value, out);
-                        }
+            Event::Received { conn, bytes } => {
+                let Some((values, taken)) = take(bytes) else { return out.close(conn) };
+                out.consumed(taken);
+                if self.conns.get(&self.target) == Some(&conn) {
+                    for value in &values {
+                        self.reply(now, value, out);
                     }
                 }
-                None => out.close(conn),
-            },
+            }
             _ => {}
         }
     }

@@ -4,17 +4,18 @@ use crate::counter_client::{CounterClient, Journal, Workload};
 use crate::displacement::Occupant;
 use crate::invariants::Invariants;
 use crate::lossless::{Directives, Lossless, Spec};
+use crate::partitions::separate;
 use crate::pubsub::PubSubRecord;
 use crate::resharder::Resharder;
 use crate::server::{NodeView, PORT, Settings, ip, new_ip};
 use crate::setup::{Console, client_host, draw_links};
 use crate::streams::StreamRecord;
-use cluster::topology::Topology;
+use cluster::{NodeId, Topology};
 use machine::{Address, Instant, Signal, Span};
 use node::LeaseKeeper;
 use sim::local_client::{encode, request, show};
 use sim::{HostId, World};
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::rc::Rc;
@@ -67,6 +68,37 @@ pub(crate) struct DeploymentSpec {
     pub(crate) lossless: Option<Spec>,
 }
 
+/// The deployment of a scenario that sets nothing.
+impl Default for DeploymentSpec {
+    fn default() -> Self {
+        DeploymentSpec {
+            primaries: 3,
+            replicas: 1,
+            spare: 0,
+            joiners: 0,
+            clients: 2,
+            latency: Span::micros(500),
+            message_delay: Span::micros(50),
+            think_time: Span::millis(50),
+            reads: false,
+            lossless: None,
+            settings: Settings {
+                node_timeout: 2000,
+                backlog: 1 << 20,
+                validity: 10,
+                ..Settings::default()
+            },
+        }
+    }
+}
+
+impl DeploymentSpec {
+    /// How many servers form the cluster, without the joiners.
+    pub(crate) fn founders(&self) -> usize {
+        self.primaries * (1 + self.replicas) + self.spare
+    }
+}
+
 /// Servers and clients in a [`World`], with their invariant checkers.
 pub(crate) struct Deployment {
     pub(crate) world: World,
@@ -97,8 +129,8 @@ pub(crate) struct Deployment {
 /// The schedule and result of the invariant checks.
 struct Checks {
     /// Counts control plane messages that may change what a node serves.
-    told: Rc<Cell<u64>>,
-    looked: u64,
+    changes: Rc<Cell<u64>>,
+    checked_changes: u64,
     /// The server whose reply [`Deployment::request`] waits for.
     asking: Option<usize>,
     next_watch: u64,
@@ -116,10 +148,10 @@ impl Deployment {
     pub(crate) fn new(seed: u64, shape: DeploymentSpec) -> Self {
         let mut world = World::new(seed);
         world.set_message_delay(1_000, shape.message_delay.0);
-        let told = Rc::new(Cell::new(0));
-        let count = shape.primaries * (1 + shape.replicas) + shape.spare;
-        let servers =
-            (0..count + shape.joiners).map(|number| Server::new(&mut world, &shape, number, &told));
+        let changes = Rc::new(Cell::new(0));
+        let count = shape.founders();
+        let servers = (0..count + shape.joiners)
+            .map(|number| Server::new(&mut world, &shape, number, &changes));
         let servers: Vec<Server> = servers.collect();
         let clients = (0..shape.clients).map(|number| client_host(&mut world, number)).collect();
         let mut deployment = Deployment {
@@ -132,14 +164,20 @@ impl Deployment {
             record: None,
             streams: Vec::new(),
             lossless: None,
-            checks: Checks { told, looked: 0, asking: None, next_watch: 0, verdict: Ok(()) },
+            checks: Checks {
+                changes,
+                checked_changes: 0,
+                asking: None,
+                next_watch: 0,
+                verdict: Ok(()),
+            },
             formed: 0,
             members: count,
             has_had_takeover: false,
             world,
             shape,
         };
-        let hosts: Vec<HostId> = deployment.hosts().collect();
+        let hosts = deployment.hosts();
         draw_links(&mut deployment.world, &hosts, deployment.shape.latency.0.max(60_000));
         deployment.start_lossless();
         deployment
@@ -153,23 +191,17 @@ impl Deployment {
             self.join()?;
         }
         self.formed = self.world.time();
-        let views: Vec<_> = self.servers.iter().map(|s| Rc::clone(&s.view)).collect();
-        let habits = Workload {
+        let workload = Workload {
             rest: self.shape.think_time,
             reads: if self.shape.reads { self.clients.len() } else { 0 },
             disks: self.shape.reads.then_some(self.shape.replicas),
+            journal: Rc::clone(&self.journal),
+            views: self.servers.iter().map(|server| Rc::clone(&server.view)).collect(),
         };
-        for (number, host) in self.clients.clone().into_iter().enumerate() {
-            let (journal, views) = (Rc::clone(&self.journal), views.clone());
-            self.world.start(host, move |seed| {
-                Box::new(CounterClient::new(
-                    number,
-                    seed,
-                    habits,
-                    Rc::clone(&journal),
-                    views.clone(),
-                ))
-            });
+        for (number, host) in self.clients.iter().enumerate() {
+            let workload = workload.clone();
+            self.world
+                .start(*host, move |seed| Box::new(CounterClient::new(number, seed, &workload)));
         }
         Ok(())
     }
@@ -214,18 +246,13 @@ impl Deployment {
     }
 
     fn replicate(&mut self, replica: usize, primary: usize) -> Outcome<()> {
-        let id = self.servers[primary].view.borrow().id();
-        let id = id.map(|id| id.to_string()).unwrap_or_default();
-        self.expect_ok(replica, &format!("CLUSTER REPLICATE {id}"))
+        self.expect_ok(replica, &format!("CLUSTER REPLICATE {}", self.name(primary)))
     }
 
     /// Sends a command and fails unless the reply is OK.
     pub(crate) fn expect_ok(&mut self, server: usize, words: &str) -> Outcome<()> {
-        match self.request(server, words) {
-            Some(reply) if show(&reply) == "OK" => Ok(()),
-            Some(reply) => Err(format!("{words} at {server}: {}", show(&reply))),
-            None => Err(format!("{words} at {server}: no answer")),
-        }
+        let reply = show(&self.expect_reply(server, words)?);
+        if reply == "OK" { Ok(()) } else { Err(format!("{words} at {server}: {reply}")) }
     }
 
     /// Sends a command and fails on an error reply or a timeout.
@@ -239,15 +266,15 @@ impl Deployment {
     /// Sends a command without waiting for the reply.
     pub(crate) fn send(&mut self, server: usize, words: &str) {
         // Double quotes enclose one argument.
-        let parts = words.split('"').zip([false, true].into_iter().cycle());
-        let words: Vec<&str> = parts
-            .flat_map(
-                |(part, is_quoted)| {
-                    if is_quoted { vec![part] } else { part.split_whitespace().collect() }
-                },
-            )
-            .collect();
-        self.servers[server].console.send(&mut self.world, encode(&words));
+        let mut arguments = Vec::new();
+        for (index, part) in words.split('"').enumerate() {
+            if index % 2 == 1 {
+                arguments.push(part);
+            } else {
+                arguments.extend(part.split_whitespace());
+            }
+        }
+        self.servers[server].console.send(&mut self.world, encode(&arguments));
     }
 
     /// The oldest reply to [`Deployment::send`] that has not been taken.
@@ -277,7 +304,12 @@ impl Deployment {
 }
 
 impl Server {
-    fn new(world: &mut World, shape: &DeploymentSpec, number: usize, told: &Rc<Cell<u64>>) -> Self {
+    fn new(
+        world: &mut World,
+        shape: &DeploymentSpec,
+        number: usize,
+        changes: &Rc<Cell<u64>>,
+    ) -> Self {
         let host = world.host(&format!("s{number}"), ip(number));
         let share = shape.settings.standalone.then_some((number, shape.primaries));
         let view = Rc::new(RefCell::new(NodeView::new(share)));
@@ -285,13 +317,13 @@ impl Server {
         let bus = Address(node.0 + 1);
         let keeper = (shape.lossless.is_some() || shape.settings.is_lossless())
             .then_some(Address(node.0 + 2));
-        let (settings, eye, told) =
-            (shape.settings.of_server(number), Rc::clone(&view), Rc::clone(told));
+        let (settings, observed, changes) =
+            (shape.settings.of_server(number), Rc::clone(&view), Rc::clone(changes));
         let directives = shape.lossless.as_ref().map(|spec| spec.directives(number));
         let directives = Rc::new(RefCell::new(directives.unwrap_or_default()));
         let saved = Rc::clone(&directives);
         world.start(host, move |seed| {
-            settings.node((seed, &saved.borrow()), bus, keeper, &eye, &told)
+            settings.node((seed, &saved.borrow()), bus, keeper, &observed, &changes)
         });
         let (settings, saved) = (shape.settings.of_server(number), Rc::clone(&directives));
         world.start(host, move |seed| settings.bus((seed, &saved.borrow()), node));
@@ -324,15 +356,13 @@ impl Deployment {
         fits: impl Fn(&Deployment) -> bool,
     ) -> Outcome<bool> {
         let end = self.world.time() + bound.0;
-        loop {
-            if fits(self) {
-                return Ok(true);
-            }
+        while !fits(self) {
             if self.world.time() >= end {
                 return Ok(false);
             }
             self.step(end)?;
         }
+        Ok(true)
     }
 
     /// Like `until`, but a timeout is a failure. Returns the elapsed time.
@@ -366,28 +396,28 @@ impl Deployment {
         }
         let limit = end.min(self.checks.next_watch);
         let left = Span(limit.saturating_sub(self.world.time()));
-        let seen = Cell::new(0);
+        let mut steps = 0;
         let asked = self.checks.asking.map(|server| &self.servers[server].console);
         let tool = self.resharder.as_ref();
         let answered =
             || tool.is_some_and(Resharder::is_answered) || asked.is_some_and(Console::has_reply);
         // Batch steps until a node's view changes, a write is acknowledged or a line is logged:
         // there is nothing to check in between.
-        let told = self.checks.told.get();
+        let changes = self.checks.changes.get();
         let logged = self.world.transcript().len();
         let ack = self.journal.borrow().acks.len();
-        let (counter, journal) = (Rc::clone(&self.checks.told), Rc::clone(&self.journal));
         let happened = self.world.run_until(left, |world| {
-            seen.set(seen.get() + 1);
-            let acknowledged = journal.borrow().acks.len() != ack;
-            let said = world.transcript().len() != logged;
-            counter.get() != told || acknowledged || said || seen.get() > 256 || answered()
+            steps += 1;
+            let acknowledged = self.journal.borrow().acks.len() != ack;
+            let has_news =
+                self.checks.changes.get() != changes || world.transcript().len() != logged;
+            has_news || acknowledged || steps > 256 || answered()
         });
         if !happened {
             self.world.run_for(Span(limit.saturating_sub(self.world.time())));
         }
-        if self.checks.looked != self.checks.told.get() {
-            self.checks.looked = self.checks.told.get();
+        if self.checks.checked_changes != self.checks.changes.get() {
+            self.checks.checked_changes = self.checks.changes.get();
             self.invariants.check_views(self.world.time(), &self.servers)?;
         }
         self.invariants.check_journal(&self.journal.borrow())?;
@@ -412,7 +442,7 @@ impl Deployment {
         for number in 0..self.servers.len() {
             let server = &self.servers[number];
             while let Some(reply) = server.info_console.take_reply() {
-                self.invariants.on_info(number, &show(&reply))?;
+                self.invariants.offsets.on_info(number, &show(&reply))?;
             }
             if server.info_console.is_idle() {
                 server.info_console.send(&mut self.world, request("INFO server replication"));
@@ -432,6 +462,30 @@ impl Deployment {
     pub(crate) fn writer(&self, slot: u16) -> Option<usize> {
         let time = self.world.time();
         self.servers.iter().position(|server| server.writes(slot, time))
+    }
+
+    /// Like `writer`, but a slot without one is a failure.
+    pub(crate) fn expect_writer(&self, slot: u16) -> Outcome<usize> {
+        self.writer(slot).ok_or_else(|| format!("slot {slot} has no writer"))
+    }
+
+    pub(crate) fn view(&self, server: usize) -> Ref<'_, NodeView> {
+        self.servers[server].view.borrow()
+    }
+
+    /// A server's node ID as text; empty before it has one.
+    pub(crate) fn name(&self, server: usize) -> String {
+        self.view(server).id().map(|id| id.to_string()).unwrap_or_default()
+    }
+
+    /// The server that has this node ID.
+    pub(crate) fn server_with(&self, id: NodeId) -> Option<usize> {
+        (0..self.servers.len()).find(|server| self.view(*server).id() == Some(id))
+    }
+
+    /// The primary of a replica. Otherwise, or if that is unknown, the server itself.
+    pub(crate) fn primary_of(&self, server: usize) -> usize {
+        self.view(server).primary().and_then(|id| self.server_with(id)).unwrap_or(server)
     }
 
     /// Some slot of each shard, as the cluster was formed.
@@ -460,8 +514,7 @@ impl Deployment {
         let Some(mut writers) = writers else { return false };
         writers.extend(self.added_primary());
         writers.extend(self.split_primaries());
-        let ids: BTreeSet<_> =
-            writers.iter().map(|n| self.servers[*n].view.borrow().id()).collect();
+        let ids: BTreeSet<_> = writers.iter().map(|n| self.view(*n).id()).collect();
         let placed = |(number, server): (usize, &Server)| {
             let primary = server.view.borrow().primary();
             let follows = primary.is_some() && ids.contains(&primary);
@@ -505,21 +558,25 @@ impl Deployment {
 
     /// Returns the replicas of a server.
     pub(crate) fn replicas(&self, of: usize) -> Vec<usize> {
-        let id = self.servers[of].view.borrow().id();
-        let follows = |n: &usize| id.is_some() && self.servers[*n].view.borrow().primary() == id;
+        let id = self.view(of).id();
+        let follows = |n: &usize| id.is_some() && self.view(*n).primary() == id;
         (0..self.servers.len()).filter(follows).collect()
     }
 }
 
 /// Fault injection.
 impl Deployment {
+    fn mark_dead(&mut self, number: usize) -> &Server {
+        self.servers[number].health = Health::Dead;
+        self.invariants.offsets.on_exit(number);
+        &self.servers[number]
+    }
+
     /// Kills a process, as by SIGKILL.
     pub(crate) fn kill(&mut self, number: usize) {
-        let server = &mut self.servers[number];
-        server.health = Health::Dead;
-        self.invariants.offsets.on_exit(number);
-        self.world.kill(server.node);
-        self.world.kill(server.bus);
+        let &Server { node, bus, .. } = self.mark_dead(number);
+        self.world.kill(node);
+        self.world.kill(bus);
     }
 
     /// Starts a process again.
@@ -567,20 +624,15 @@ impl Deployment {
 
     /// Cuts a host's power.
     pub(crate) fn crash(&mut self, number: usize) {
-        let server = &mut self.servers[number];
-        server.health = Health::Dead;
-        self.invariants.offsets.on_exit(number);
-        if self.world.is_up(server.host) {
-            self.world.crash(server.host);
+        let host = self.mark_dead(number).host;
+        if self.world.is_up(host) {
+            self.world.crash(host);
         }
     }
 
     /// Asks a process to end, as by SIGTERM, and waits for that.
     pub(crate) fn terminate(&mut self, number: usize) -> Outcome<()> {
-        let server = &mut self.servers[number];
-        server.health = Health::Dead;
-        self.invariants.offsets.on_exit(number);
-        let node = server.node;
+        let node = self.mark_dead(number).node;
         self.world.signal(node, Signal::Terminate);
         self.wait("it ends when asked to", Span::secs(30), |d| !d.world.is_alive(node)).map(|_| ())
     }
@@ -610,7 +662,7 @@ impl Deployment {
         if server.health == Health::Paused {
             server.health = Health::Running;
             // It may accept writes again without any control plane message.
-            self.checks.told.set(self.checks.told.get() + 1);
+            self.checks.changes.set(self.checks.changes.get() + 1);
             self.world.resume(server.node);
             self.world.resume(server.bus);
         }
@@ -618,16 +670,12 @@ impl Deployment {
 
     /// Partitions `side` from all other hosts.
     pub(crate) fn partition(&mut self, side: &[HostId]) {
-        let others: Vec<HostId> = self.hosts().filter(|host| !side.contains(host)).collect();
-        for &a in side {
-            for &b in &others {
-                self.world.cut(a, b);
-            }
-        }
+        let hosts = self.hosts();
+        separate(&mut self.world, side, &hosts, World::cut);
     }
 
     /// All hosts.
-    pub(crate) fn hosts(&self) -> impl Iterator<Item = HostId> {
-        self.servers.iter().map(|server| server.host).chain(self.clients.iter().copied())
+    pub(crate) fn hosts(&self) -> Vec<HostId> {
+        self.servers.iter().map(|server| server.host).chain(self.clients.clone()).collect()
     }
 }

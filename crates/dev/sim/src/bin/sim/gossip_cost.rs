@@ -2,11 +2,8 @@
 //! at that size.
 
 use crate::deployment::{Deployment, DeploymentSpec, Outcome};
-use crate::server::{Settings, Tuning};
 use machine::Span;
-use node::config::Aof;
 use std::io::{IsTerminal, Write};
-use std::process::ExitCode;
 
 /// `cluster-node-timeout` as Redis has it by default.
 const TIMEOUT: u64 = 15_000;
@@ -18,64 +15,30 @@ const FAILOVER_LIMIT: Span = Span::millis(1000);
 const HEADER: f64 = 2256.0;
 const ENTRY: f64 = 104.0;
 
-/// The measurements of one run.
-struct GossipStats {
-    nodes: usize,
-    seconds: f64,
-    /// Bytes sent to other hosts: by the busiest node, and in total.
-    most: u64,
-    total: u64,
-    back: Span,
-}
-
 /// A cluster with default timeouts and without clients, in which each primary has a replica.
 pub(crate) fn shape(primaries: usize) -> DeploymentSpec {
-    let settings = Settings {
-        node_timeout: TIMEOUT,
-        save: String::new(),
-        full_coverage: true,
-        backlog: 16 << 10,
-        validity: 10,
-        tuning: Tuning::default(),
-        aof: Aof::default(),
-        standalone: false,
-        overrides: Vec::new(),
-    };
-    DeploymentSpec {
-        primaries,
-        replicas: 1,
-        spare: 0,
-        joiners: 0,
-        clients: 0,
-        latency: Span::millis(1),
-        message_delay: Span::micros(50),
-        think_time: Span::millis(50),
-        reads: false,
-        lossless: None,
-        settings,
-    }
+    let mut shape =
+        DeploymentSpec { primaries, clients: 0, latency: Span::millis(1), ..Default::default() };
+    shape.settings.node_timeout = TIMEOUT;
+    shape.settings.full_coverage = true;
+    shape.settings.backlog = 16 << 10;
+    shape
 }
 
 /// Runs so many nodes, idle for `seconds` of virtual time.
-pub(crate) fn run(nodes: usize, seconds: u64) -> ExitCode {
+pub(crate) fn run(nodes: usize, seconds: u64) -> Outcome<()> {
     let mut deployment = Deployment::new(1, shape(nodes.div_ceil(2).max(1)));
-    match measure(&mut deployment, seconds) {
-        Ok(metrics) => {
-            metrics.print();
-            ExitCode::SUCCESS
-        }
-        Err(why) => {
-            println!("FAILED at {:.3} s: {why}", deployment.world.time() as f64 / 1e9);
-            ExitCode::FAILURE
-        }
-    }
+    let outcome = measure(&mut deployment, seconds);
+    outcome.inspect_err(|why| {
+        println!("FAILED at {:.3} s: {why}", deployment.world.time() as f64 / 1e9)
+    })
 }
 
-fn measure(d: &mut Deployment, seconds: u64) -> Outcome<GossipStats> {
+fn measure(d: &mut Deployment, seconds: u64) -> Outcome<()> {
     d.form()?;
     d.stop_polling();
     d.run(Span::secs(30))?;
-    let hosts: Vec<_> = d.hosts().collect();
+    let hosts = d.hosts();
     let before: Vec<u64> = hosts.iter().map(|host| d.world.sent(*host)).collect();
     let (begun, end) = (d.world.time(), d.world.time() + seconds * 1_000_000_000);
     while d.world.time() < end {
@@ -92,41 +55,35 @@ fn measure(d: &mut Deployment, seconds: u64) -> Outcome<GossipStats> {
     d.kill(d.writer(slot).unwrap_or_default());
     let back =
         d.wait("the dead primary is replaced", FAILOVER_LIMIT, |d| d.writer(slot).is_some())?;
-    Ok(GossipStats {
-        nodes: hosts.len(),
-        seconds: (end - begun) as f64 / 1e9,
-        most: sent.iter().copied().max().unwrap_or(0),
-        total: sent.iter().sum(),
-        back,
-    })
+    print_results(&sent, seconds as f64, back);
+    Ok(())
+}
+
+/// `sent` has the bytes that each node has sent to other hosts.
+fn print_results(sent: &[u64], seconds: f64, failover: Span) {
+    if std::io::stderr().is_terminal() {
+        eprint!("\r\x1b[K");
+    }
+    let nodes = sent.len() as f64;
+    // Each PINGs every other one each half node-timeout, and answers as many PINGs; gossip
+    // tells of a tenth of the nodes, and of three at least. What one learns from others of
+    // third nodes spares some of the PINGs.
+    let packets = 2.0 * (nodes - 1.0) / (TIMEOUT as f64 / 2000.0);
+    let formula = packets * (HEADER + ENTRY * (nodes / 10.0).floor().max(3.0));
+    let measured = sent.iter().sum::<u64>() as f64 / nodes / seconds;
+    let busiest = sent.iter().copied().max().unwrap_or(0) as f64 / seconds;
+    println!("nodes                          {:>10}", sent.len());
+    println!("virtual seconds at rest        {seconds:>10.0}");
+    println!("sent per node and second       {measured:>10.0} bytes");
+    println!("the same, busiest node         {busiest:>10.0} bytes");
+    println!("Redis, at most (2(N-1)/(T/2))  {formula:>10.0} bytes");
+    println!("ratio                          {:>10.2}", measured / formula);
+    println!("a killed primary's slots back  {:>10} ms", failover.as_millis());
 }
 
 fn progress(passed: u64, whole: u64) {
     if std::io::stderr().is_terminal() {
         // Progress output is best effort.
         let _ = write!(std::io::stderr(), "\r\x1b[K{:3} %", passed * 100 / whole.max(1));
-    }
-}
-
-impl GossipStats {
-    fn print(&self) {
-        if std::io::stderr().is_terminal() {
-            eprint!("\r\x1b[K");
-        }
-        let nodes = self.nodes as f64;
-        // Each PINGs every other one each half node-timeout, and answers as many PINGs; gossip
-        // tells of a tenth of the nodes, and of three at least. What one learns from others of
-        // third nodes spares some of the PINGs.
-        let packets = 2.0 * (nodes - 1.0) / (TIMEOUT as f64 / 2000.0);
-        let packet = HEADER + ENTRY * (nodes / 10.0).floor().max(3.0);
-        let formula = packets * packet;
-        let measured = self.total as f64 / nodes / self.seconds;
-        println!("nodes                          {:>10}", self.nodes);
-        println!("virtual seconds at rest        {:>10.0}", self.seconds);
-        println!("sent per node and second       {measured:>10.0} bytes");
-        println!("the same, busiest node         {:>10.0} bytes", self.most as f64 / self.seconds);
-        println!("Redis, at most (2(N-1)/(T/2))  {formula:>10.0} bytes");
-        println!("ratio                          {:>10.2}", measured / formula);
-        println!("a killed primary's slots back  {:>10} ms", self.back.as_millis());
     }
 }

@@ -33,7 +33,6 @@ pub(crate) use stream_equality::streams_are_equal;
 
 use crate::counter_client::Journal;
 use crate::deployment::{Outcome, Server};
-use crate::proxy_clients::check_client_violation;
 use crate::pubsub::PubSubRecord;
 use channels::Channels;
 use durable_reads::DurableReads;
@@ -77,7 +76,7 @@ impl Invariants {
         for ack in &journal.proxy_acks[self.read.2..] {
             self.acknowledged.on_ack(ack, journal)?;
         }
-        check_client_violation(journal)?;
+        journal.check()?;
         self.read = (journal.acks.len(), journal.fsynced.len(), journal.proxy_acks.len());
         if self.seen.strict {
             self.seen.check(&journal.acks, &journal.reads)?;
@@ -99,10 +98,5 @@ impl Invariants {
             self.shards.on_push(&push, record)?;
         }
         Ok(())
-    }
-
-    /// Checks a server's reply to INFO.
-    pub(crate) fn on_info(&mut self, server: usize, info: &str) -> Outcome<()> {
-        self.offsets.on_info(server, info)
     }
 }

@@ -19,6 +19,7 @@ mod migration_tests;
 mod operator;
 mod options;
 mod outage;
+mod partitions;
 mod plan;
 mod proxy_clients;
 mod pubsub;
@@ -38,46 +39,39 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    match Options::parse(&arguments) {
+    let has_passed = match Options::parse(&arguments) {
         Ok(Some(options)) => match &options.scenario {
             Some(file) => play(file, &options),
-            None if options.crowd > 0 => gossip_cost::run(options.crowd, options.virtual_secs),
-            None if options.zones > 0 => {
-                let outcome =
-                    zone_loss::run(options.zones).inspect_err(|why| println!("FAILED: {why}"));
-                outcome.map_or(ExitCode::FAILURE, |_| ExitCode::SUCCESS)
+            None if options.crowd > 0 => {
+                gossip_cost::run(options.crowd, options.virtual_secs).is_ok()
             }
+            None if options.zones > 0 => report(zone_loss::run(options.zones)),
             None => runner::run(&options),
         },
         Ok(None) => {
             print!("{}", options::USAGE);
-            ExitCode::SUCCESS
+            true
         }
         Err(error) => {
             eprintln!("sim: {error}\n\n{}", options::USAGE);
-            ExitCode::FAILURE
+            false
         }
-    }
+    };
+    if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Prints a failure, and returns whether there was none.
+fn report<T>(outcome: Result<T, String>) -> bool {
+    outcome.inspect_err(|why| println!("FAILED: {why}")).is_ok()
 }
 
 /// Runs a scenario file and prints its transcript.
-fn play(file: &str, options: &Options) -> ExitCode {
-    let text = match std::fs::read_to_string(file) {
-        Ok(text) => text,
-        Err(error) => {
-            eprintln!("sim: {file}: {error}");
-            return ExitCode::FAILURE;
-        }
-    };
+fn play(file: &str, options: &Options) -> bool {
+    let text = std::fs::read_to_string(file).inspect_err(|error| eprintln!("sim: {file}: {error}"));
+    let Ok(text) = text else { return false };
     let ((transcript, outcome), marks) =
         coverage::observe(options.without, || scenario::play(&text));
     print!("{transcript}");
     marks.iter().filter(|_| options.marks).for_each(|mark| println!("{mark:?} is reached"));
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
-            println!("FAILED: {why}");
-            ExitCode::FAILURE
-        }
-    }
+    report(outcome)
 }

@@ -1,7 +1,7 @@
 //! Key-by-key slot migration when one end is partitioned from its replica and then replaced.
 
 use crate::deployment::{Deployment, DeploymentSpec};
-use crate::scenario::deployment;
+use crate::scenario::{deployment, formed};
 use crate::server::{PORT, ip};
 use cluster::NodeId;
 use machine::Span;
@@ -11,23 +11,16 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 /// The key `bar` is in this slot, which server 0 owns.
+/// The replicas of servers 0 and 1 are 3 and 4.
 const SLOT: u16 = 5061;
 
-/// The replicas of servers 0 and 1 are 3 and 4.
-fn formed() -> Deployment {
-    let (seed, shape) = deployment("deployment seed=1").expect("it is valid");
-    let mut d = Deployment::new(seed, shape);
-    d.form().expect("it forms");
-    d
-}
-
 fn id(d: &Deployment, server: usize) -> NodeId {
-    d.servers[server].view.borrow().id().expect("an ID")
+    d.view(server).id().expect("an ID")
 }
 
 /// The slot is open from server 0 to server 1.
 fn opened() -> Deployment {
-    let mut d = formed();
+    let mut d = formed("deployment seed=1");
     let (source, target) = (id(&d, 0), id(&d, 1));
     d.expect_ok(0, "SET bar 1").expect("it is served");
     d.expect_ok(1, &format!("CLUSTER SETSLOT {SLOT} IMPORTING {source}")).expect("it opens");
@@ -141,7 +134,7 @@ fn migrate_slot(d: &mut Deployment, slot: u16) {
 #[test]
 fn a_replica_that_has_missed_a_migration_takes_over_the_migrated_slot() {
     for (earlier_slots, restarts) in [(0, false), (0, true), (1, false), (1, true)] {
-        let mut d = formed();
+        let mut d = formed("deployment seed=1");
         (0..earlier_slots).for_each(|slot| migrate_slot(&mut d, slot));
         d.run(Span::millis(500)).expect("the invariants hold");
         d.partition(&[d.servers[4].host]);
@@ -160,7 +153,7 @@ fn a_replica_that_has_missed_a_migration_takes_over_the_migrated_slot() {
 
 #[test]
 fn a_takeover_that_leaves_slots_behind_gives_two_shard_ids() {
-    let mut d = formed();
+    let mut d = formed("deployment seed=1");
     migrate_slot(&mut d, SLOT);
     d.run(Span::millis(500)).expect("the invariants hold");
     d.partition(&[d.servers[4].host]);
@@ -237,9 +230,7 @@ fn a_key_that_the_network_has_delayed_does_not_undo_a_later_write() {
 /// The AOF has the marker that gave the slot away, and notes that name former primaries.
 #[test]
 fn a_restarted_replica_takes_over_a_slot_that_had_left_its_shard_and_returned() {
-    let (seed, shape) = deployment("deployment appendfsync=always").expect("it is valid");
-    let mut d = Deployment::new(seed, shape);
-    d.form().expect("it forms");
+    let mut d = formed("deployment appendfsync=always");
     let (home, away) = (id(&d, 0), id(&d, 1));
     let steps = [
         (0, format!("MIGRATESLOTS SLOTSRANGE {SLOT} {SLOT} NODE {away}")),
@@ -305,45 +296,37 @@ fn a_replica_that_is_promoted_before_it_has_met_the_target_keeps_the_slot_open()
     assert_eq!(reply(&mut d, 3, "GET bar"), Some(format!("-ASK {SLOT} {}:{PORT}", ip(6))));
 }
 
-/// A replica that connects makes the primary replace all notes with a list of its migrations.
+/// The source releases the migrated slot without the target's knowledge, runs `commands` and
+/// crashes. A replica that connects makes it replace all notes with a list of its migrations.
+fn after_release(commands: &[String], reconnects: bool) -> Deployment {
+    let mut d = opened();
+    d.expect_ok(0, &migrate()).expect("it is migrated");
+    d.world.cut(d.servers[0].host, d.servers[1].host);
+    for command in [format!("SETSLOT {SLOT} NODE {}", id(&d, 1))].iter().chain(commands) {
+        d.expect_ok(0, &format!("CLUSTER {command}")).expect("it is accepted");
+    }
+    if reconnects {
+        assert_eq!(reply(&mut d, 3, "CLIENT KILL TYPE master").as_deref(), Some("1"));
+    }
+    d.run(Span::millis(1500)).expect("the invariants hold");
+    d.crash(0);
+    d.run(Span::secs(10)).expect("the invariants hold");
+    d
+}
+
 #[test]
 fn a_successor_inherits_a_released_slot_that_the_target_has_not_claimed() {
     for reconnects in [false, true] {
-        let mut d = opened();
-        d.expect_ok(0, &migrate()).expect("it is migrated");
-        d.world.cut(d.servers[0].host, d.servers[1].host);
-        let finish = format!("CLUSTER SETSLOT {SLOT} NODE {}", id(&d, 1));
-        d.expect_ok(0, &finish).expect("it is accepted");
-        if reconnects {
-            assert_eq!(reply(&mut d, 3, "CLIENT KILL TYPE master").as_deref(), Some("1"));
-        }
-        d.run(Span::millis(1500)).expect("the invariants hold");
-        d.crash(0);
-        d.run(Span::secs(10)).expect("the invariants hold");
-        let expected = format!("-ASK {SLOT} {}:{PORT}", ip(1));
-        assert_eq!(reply(&mut d, 3, "GET bar"), Some(expected), "reconnects: {reconnects}");
+        let found = reply(&mut after_release(&[], reconnects), 3, "GET bar");
+        assert_eq!(found, Some(format!("-ASK {SLOT} {}:{PORT}", ip(1))), "{reconnects}");
     }
 }
 
 #[test]
 fn a_successor_serves_a_released_slot_that_addslots_has_taken_back() {
     for reconnects in [true, false] {
-        let mut d = opened();
-        d.expect_ok(0, &migrate()).expect("it is migrated");
-        d.world.cut(d.servers[0].host, d.servers[1].host);
-        for command in [
-            format!("CLUSTER SETSLOT {SLOT} NODE {}", id(&d, 1)),
-            format!("CLUSTER DELSLOTS {SLOT}"),
-            format!("CLUSTER ADDSLOTS {SLOT}"),
-        ] {
-            d.expect_ok(0, &command).expect("it is accepted");
-        }
-        if reconnects {
-            assert_eq!(reply(&mut d, 3, "CLIENT KILL TYPE master").as_deref(), Some("1"));
-        }
-        d.run(Span::millis(1500)).expect("the invariants hold");
-        d.crash(0);
-        d.run(Span::secs(10)).expect("the invariants hold");
+        let mut d =
+            after_release(&[format!("DELSLOTS {SLOT}"), format!("ADDSLOTS {SLOT}")], reconnects);
         assert_eq!(reply(&mut d, 3, "SET bar 2").as_deref(), Some("OK"), "{reconnects}");
     }
 }

@@ -95,8 +95,7 @@ impl Operator {
     ) -> Outcome<()> {
         d.journal.borrow_mut().writes_paused = true;
         d.run(DRAIN)?;
-        let primary = d.writer(slot).ok_or_else(|| format!("slot {slot} has no writer"));
-        let done = primary.and_then(|primary| procedure(d, primary));
+        let done = d.expect_writer(slot).and_then(|primary| procedure(d, primary));
         d.invariants.acknowledged.forget();
         d.if_lossless(Lossless::end_replacing);
         if d.invariants.acknowledged.strict {
@@ -115,7 +114,7 @@ impl Operator {
     /// Compares the markers on the primaries and their replicas, once the cluster is at rest.
     pub(crate) fn check(&self, d: &mut Deployment) -> Outcome<()> {
         for (slot, expected) in &self.markers {
-            let primary = d.writer(*slot).ok_or_else(|| format!("slot {slot} has no writer"))?;
+            let primary = d.expect_writer(*slot)?;
             for server in d.replicas(primary).into_iter().chain([primary]) {
                 let found = show(&d.expect_reply(server, &format!("GET {}", marker(*slot)))?);
                 if found != *expected {

@@ -35,9 +35,10 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
 ";
 
 /// The kind of simulation that each seed generates.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(crate) enum Mode {
     /// Clusters under faults.
+    #[default]
     Usual,
     /// Servers with the `deployment-*` directives.
     Deployments,
@@ -58,26 +59,21 @@ pub(crate) enum Mode {
     Streams,
 }
 
-impl Mode {
-    /// The argument that asks for it.
-    pub(crate) fn argument(self) -> &'static str {
-        match self {
-            Mode::Usual => "",
-            Mode::Deployments => " --deployments",
-            Mode::Operator => " --operator",
-            Mode::PubSub => " --pubsub",
-            Mode::Migrations => " --migrations",
-            Mode::Outages => " --outages",
-            Mode::Proxies => " --proxies",
-            Mode::Replication => " --replication",
-            Mode::Sentinels => " --sentinels",
-            Mode::Streams => " --streams",
-        }
-    }
-}
+/// The option that selects each mode but the default.
+pub(crate) const MODES: [(&str, Mode); 9] = [
+    ("--deployments", Mode::Deployments),
+    ("--operator", Mode::Operator),
+    ("--pubsub", Mode::PubSub),
+    ("--migrations", Mode::Migrations),
+    ("--outages", Mode::Outages),
+    ("--proxies", Mode::Proxies),
+    ("--replication", Mode::Replication),
+    ("--sentinels", Mode::Sentinels),
+    ("--streams", Mode::Streams),
+];
 
 /// Everything but the seed that selects a plan.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(crate) struct Variant {
     pub(crate) mode: Mode,
     pub(crate) lossless: bool,
@@ -85,7 +81,7 @@ pub(crate) struct Variant {
 }
 
 /// The parsed options; see [`USAGE`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Default, Debug, PartialEq, Eq)]
 pub(crate) struct Options {
     pub(crate) first: u64,
     pub(crate) count: Option<u64>,
@@ -105,37 +101,14 @@ pub(crate) struct Options {
 impl Options {
     /// Parses the arguments. Returns `None` for `--help`.
     pub(crate) fn parse(arguments: &[String]) -> Result<Option<Self>, String> {
-        let mut options = Options {
-            first: 0,
-            count: None,
-            time: None,
-            variant: Variant { mode: Mode::Usual, lossless: false, mixed: false },
-            transcript: false,
-            keep_going: false,
-            marks: false,
-            without: None,
-            threads: 2,
-            scenario: None,
-            crowd: 0,
-            zones: 0,
-            virtual_secs: 3600,
-        };
+        let mut options = Options { threads: 2, virtual_secs: 3600, ..Options::default() };
         let (mut alone, mut rest) = (false, arguments.iter());
         while let Some(name) = rest.next() {
             let mut value = || rest.next().ok_or_else(|| format!("{name} needs a value"));
             match name.as_str() {
                 "-h" | "--help" => return Ok(None),
-                "--deployments" => options.variant.mode = Mode::Deployments,
-                "--operator" => options.variant.mode = Mode::Operator,
-                "--migrations" => options.variant.mode = Mode::Migrations,
-                "--outages" => options.variant.mode = Mode::Outages,
-                "--pubsub" => options.variant.mode = Mode::PubSub,
-                "--proxies" => options.variant.mode = Mode::Proxies,
-                "--replication" => options.variant.mode = Mode::Replication,
                 "--lossless" => options.variant.lossless = true,
                 "--mixed" => options.variant.mixed = true,
-                "--sentinels" => options.variant.mode = Mode::Sentinels,
-                "--streams" => options.variant.mode = Mode::Streams,
                 "--transcript" => options.transcript = true,
                 "--keep-going" => options.keep_going = true,
                 "--marks" => options.marks = true,
@@ -149,7 +122,10 @@ impl Options {
                 "--zones" => options.zones = number(value()?)?.clamp(6, 1000) as usize,
                 "--virtual" => options.virtual_secs = number(value()?)?,
                 "--for" => options.time = Some(duration(value()?)?),
-                _ => return Err(format!("what is '{name}'?")),
+                _ => {
+                    let mode = MODES.iter().find(|(option, _)| option == name);
+                    options.variant.mode = mode.ok_or_else(|| format!("what is '{name}'?"))?.1;
+                }
             }
         }
         let Variant { mode, lossless, mixed } = options.variant;

@@ -4,4 +4,4 @@ mod plan;
 mod run;
 
 pub(crate) use plan::Plan;
-pub(crate) use run::Run;
+pub(crate) use run::run;

@@ -5,7 +5,6 @@ use crate::lossless::Spec;
 use crate::server::{Settings, Tuning};
 use crate::slot_jobs::Method;
 use machine::Span;
-use node::config::Aof;
 use sim::SimRng;
 use std::fmt;
 
@@ -104,17 +103,9 @@ impl Plan {
         let faults = (0..count).map(|_| fault(&mut rng, &shape, single)).collect();
         // A separate RNG, so that existing seeds keep their faults.
         let moves = SimRng::new(seed ^ 0x736c_6f74).one_in(3);
-        let (pubsub, proxies, streams) = (false, false, false);
-        let mut plan = Plan {
-            seed,
-            shape,
-            single,
-            resharding: moves.then_some(Method::KeyByKey),
-            pubsub,
-            proxies,
-            streams,
-            faults,
-        };
+        let (resharding, pubsub, proxies, streams) =
+            (moves.then_some(Method::KeyByKey), false, false, false);
+        let mut plan = Plan { seed, shape, single, resharding, pubsub, proxies, streams, faults };
         plan.add_operations(&mut SimRng::new(seed ^ 0x6f70_7321));
         plan
     }
@@ -176,8 +167,7 @@ impl Plan {
         let rng = &mut SimRng::new(self.seed ^ 0x6469_6666);
         let timeout = self.shape.settings.node_timeout;
         let other_timeout = |rng: &mut SimRng| timeout * rng.pick(&[1, 1, 1, 8]);
-        let shape = &self.shape;
-        let servers = shape.primaries * (1 + shape.replicas) + shape.spare + shape.joiners;
+        let servers = self.shape.founders() + self.shape.joiners;
         let directives = |_| {
             vec![
                 ("cluster-node-timeout", other_timeout(rng).to_string()),
@@ -232,11 +222,7 @@ fn shape(rng: &mut SimRng) -> DeploymentSpec {
         save: rng.pick(&["", "2 1", "3600 1"]).into(),
         full_coverage: !rng.one_in(3),
         backlog: rng.pick(&[16 << 10, 1 << 20]),
-        validity: 10,
-        tuning: Tuning::default(),
-        aof: Aof::default(),
-        standalone: false,
-        overrides: Vec::new(),
+        ..DeploymentSpec::default().settings
     };
     // Most are small: a larger one costs by the square of its size.
     let primaries = if rng.one_in(6) { rng.between(4, 10) as usize } else { 3 };
@@ -250,14 +236,11 @@ fn shape(rng: &mut SimRng) -> DeploymentSpec {
         primaries,
         replicas,
         spare: if rng.one_in(4) { rng.between(1, primaries as u64) as usize } else { 0 },
-        joiners: 0,
-        clients: 2,
         latency: rng.pick(&[Span::micros(200), Span::millis(2), Span::millis(20)]),
         message_delay: rng.pick(&[Span::micros(50), Span::millis(2), Span::millis(20)]),
         think_time: rng.pick(&[Span::millis(10), Span::millis(50)]),
-        reads: false,
-        lossless: None,
         settings,
+        ..DeploymentSpec::default()
     }
 }
 
@@ -341,14 +324,13 @@ impl fmt::Display for Plan {
         if let Some(method) = self.resharding {
             writeln!(f, "slots are moved all the time: {method:?}")?;
         }
-        if self.pubsub {
-            writeln!(f, "clients listen, speak and cache")?;
-        }
-        if self.proxies {
-            writeln!(f, "clients know only a proxy")?;
-        }
-        if self.streams {
-            writeln!(f, "clients add to streams and read them")?;
+        let workloads = [
+            (self.pubsub, "clients listen, speak and cache"),
+            (self.proxies, "clients know only a proxy"),
+            (self.streams, "clients add to streams and read them"),
+        ];
+        for (_, line) in workloads.iter().filter(|(is_used, _)| *is_used) {
+            writeln!(f, "{line}")?;
         }
         shape.lossless.iter().try_for_each(|spec| write!(f, "{spec}"))?;
         if self.single {
@@ -391,10 +373,7 @@ impl fmt::Display for Fault {
             FaultKind::Clock { forward: true } => "step the clock forward at",
             FaultKind::Clock { forward: false } => "step the clock back at",
         };
-        let whom = match self.target.replica {
-            None => String::from("the primary"),
-            Some(n) => format!("replica {n}"),
-        };
+        let whom = self.target.replica.map_or("the primary".into(), |n| format!("replica {n}"));
         let (pause, lasts) = (self.pause.as_millis(), self.lasts.as_millis());
         write!(f, "after {pause} ms: {what} {whom} of shard {}, {lasts} ms", self.target.shard)?;
         match self.kind {

@@ -6,7 +6,7 @@
 
 use crate::client::{self, Client, Connection};
 use crate::counter_client::{Ack, Journal, TAGS, key};
-use crate::deployment::{Deployment, Outcome};
+use crate::deployment::Deployment;
 use crate::server::{PORT, ip};
 use connector::Target;
 use machine::{ListenOn, Span};
@@ -123,9 +123,7 @@ impl ProxyClient {
                     (format!("MGET {}", keys.join(" ")), Request::Several(tag + 1))
                 }
                 _ => {
-                    let counter = (self.number, tag);
-                    *self.journal.borrow_mut().attempts.entry(counter).or_default() += 1;
-                    let words = format!("INCR {}", key(self.number, tag));
+                    let words = self.journal.borrow_mut().increment(self.number, tag);
                     (words, Request::Incr { tag, sent: conn.now })
                 }
             };
@@ -203,9 +201,4 @@ impl Client for ProxyClient {
             conn.rest(REST);
         }
     }
-}
-
-/// Fails with the first violation that a proxy or stream client has reported.
-pub(crate) fn check_client_violation(journal: &Journal) -> Outcome<()> {
-    journal.violation.clone().map_or(Ok(()), Err)
 }

@@ -10,6 +10,7 @@ use crate::slot_jobs::{self, Method};
 use machine::Span;
 use sim::SimRng;
 use sim::local_client::{request, show};
+use wire::value::Value;
 
 /// How long a tool waits for an answer.
 const REPLY_TIMEOUT: Span = Span::secs(6);
@@ -111,12 +112,11 @@ impl Resharder {
                 console.hang_up(&mut d.world);
             }
             self.question = None;
-            let reply = reply.map_or(String::from("-no answer"), |reply| match reply {
-                wire::value::Value::Array(items) => {
-                    items.iter().map(show).collect::<Vec<_>>().join(" ")
-                }
-                other => show(&other),
-            });
+            let reply = match reply {
+                Some(Value::Array(items)) => Vec::from_iter(items.iter().map(show)).join(" "),
+                Some(other) => show(&other),
+                None => String::from("-no answer"),
+            };
             self.answered(d, &reply);
         }
         if self.question.is_none() && self.next <= d.world.time() {
@@ -125,40 +125,34 @@ impl Resharder {
     }
 
     fn next_step(&mut self, d: &mut Deployment) {
-        let Some(at_hand) = self.current else { return self.begin(d) };
-        let Some((source, target)) = ends(d, &at_hand) else {
+        let Some(current) = self.current else { return self.begin(d) };
+        let Some((source, target)) = ends(d, &current) else {
             return self.abandon(d, "an end is down");
         };
-        let (slot, name) = (slot_of(at_hand.tag), |server: usize| {
-            d.servers[server].view.borrow().id().map(|id| id.to_string()).unwrap_or_default()
-        });
+        let slot = slot_of(current.tag);
+        let set_slot = |state, node| format!("CLUSTER SETSLOT {slot} {state} {}", d.name(node));
+        let node = set_slot("NODE", target);
         let Some(source) = source else {
             // The source was told, and the target not yet.
-            let node = format!("CLUSTER SETSLOT {slot} NODE {}", name(target));
-            self.current = Some(Migration { step: Step::Second, source_first: true, ..at_hand });
+            self.current = Some(Migration { step: Step::Second, source_first: true, ..current });
             return self.ask(d, target, &node);
         };
-        if at_hand.step != Step::Importing && at_hand.from != Some(source) && source != target {
+        if current.step != Step::Importing && current.from != Some(source) && source != target {
             return self.abandon(d, "the source is no owner any more");
         }
-        self.current = Some(Migration { from: Some(source), ..at_hand });
-        if source == target && matches!(at_hand.step, Step::Importing | Step::Migrating) {
+        self.current = Some(Migration { from: Some(source), ..current });
+        if source == target && matches!(current.step, Step::Importing | Step::Migrating) {
             // It had arrived before.
             return self.end(d);
         }
-        let node = format!("CLUSTER SETSLOT {slot} NODE {}", name(target));
-        let first = if at_hand.source_first { source } else { target };
-        let (server, words) = match at_hand.step {
-            Step::Importing => {
-                (target, format!("CLUSTER SETSLOT {slot} IMPORTING {}", name(source)))
-            }
-            Step::Migrating => {
-                (source, format!("CLUSTER SETSLOT {slot} MIGRATING {}", name(target)))
-            }
+        let first = if current.source_first { source } else { target };
+        let (server, words) = match current.step {
+            Step::Importing => (target, set_slot("IMPORTING", source)),
+            Step::Migrating => (source, set_slot("MIGRATING", target)),
             Step::Keys | Step::Migrate => (source, format!("CLUSTER GETKEYSINSLOT {slot} 10")),
             Step::First => (first, node),
             // The source may have become the target's by now: it is told all the same.
-            Step::Second if at_hand.source_first => (target, node),
+            Step::Second if current.source_first => (target, node),
             Step::Second => return self.end(d),
         };
         self.ask(d, server, &words);
@@ -217,31 +211,31 @@ impl Resharder {
     }
 
     fn answered(&mut self, d: &mut Deployment, reply: &str) {
-        let Some(at_hand) = &mut self.current else { return };
+        let Some(current) = &mut self.current else { return };
         if reply.starts_with('-') {
             return self.abandon(d, reply);
         }
-        at_hand.lives = at_hand.lives.saturating_sub(1);
-        at_hand.step = match at_hand.step {
+        current.lives = current.lives.saturating_sub(1);
+        current.step = match current.step {
             Step::Importing => Step::Migrating,
             Step::Migrating => Step::Keys,
             Step::Keys if reply.is_empty() => Step::First,
             Step::Keys => {
-                at_hand.step = Step::Migrate;
-                let at_hand = *at_hand;
-                return self.migrate_keys(d, &at_hand, reply);
+                current.step = Step::Migrate;
+                let current = *current;
+                return self.migrate_keys(d, &current, reply);
             }
             Step::Migrate => Step::Keys,
             Step::First => Step::Second,
             Step::Second => return self.end(d),
         };
-        if at_hand.lives == 0 {
+        if current.lives == 0 {
             self.abandon(d, "it dies");
         }
     }
 
-    fn migrate_keys(&mut self, d: &mut Deployment, at_hand: &Migration, keys: &str) {
-        let Some((Some(source), target)) = ends(d, at_hand) else {
+    fn migrate_keys(&mut self, d: &mut Deployment, current: &Migration, keys: &str) {
+        let Some((Some(source), target)) = ends(d, current) else {
             return self.abandon(d, "an end is down");
         };
         let ip = crate::server::ip(target);
@@ -269,9 +263,7 @@ fn is_running(d: &Deployment, server: usize) -> bool {
 
 /// Returns a slot's owner. A dead node counts until it is replaced.
 fn owner(d: &Deployment, slot: u16) -> Option<usize> {
-    (0..d.servers.len())
-        .filter(|n| d.servers[*n].view.borrow().owns(slot))
-        .max_by_key(|n| d.servers[*n].view.borrow().epoch())
+    (0..d.servers.len()).filter(|n| d.view(*n).owns(slot)).max_by_key(|n| d.view(*n).epoch())
 }
 
 /// Finds an open slot as `cluster fix` does. One remains if the target accepted the slot and failed
@@ -279,29 +271,24 @@ fn owner(d: &Deployment, slot: u16) -> Option<usize> {
 fn left_open(d: &Deployment) -> Option<Migration> {
     (0..TAGS).find_map(|tag| {
         let from = owner(d, slot_of(tag))?;
-        let end = d.servers[from].view.borrow().migration_target(slot_of(tag))?;
-        let to = (0..d.servers.len()).find(|n| d.servers[*n].view.borrow().id() == Some(end))?;
+        let end = d.view(from).migration_target(slot_of(tag))?;
+        let to = d.server_with(end)?;
         let (step, lives) = (Step::Importing, u64::MAX);
         Some(Migration { tag, to, from: None, source_first: false, step, lives })
     })
 }
 
 /// Returns the slot's current owner, if any, and its target.
-fn ends(d: &Deployment, at_hand: &Migration) -> Option<(Option<usize>, usize)> {
-    let primary = d.servers[at_hand.to].view.borrow().primary();
-    let is = |n: &usize| primary.is_some() && d.servers[*n].view.borrow().id() == primary;
-    let target = (0..d.servers.len()).find(is).unwrap_or(at_hand.to);
-    let slot = slot_of(at_hand.tag);
+fn ends(d: &Deployment, current: &Migration) -> Option<(Option<usize>, usize)> {
+    let target = d.primary_of(current.to);
+    let slot = slot_of(current.tag);
     let source = owner(d, slot);
     // A server that has only just started does not show its slots yet.
     if source.is_none() && d.servers.iter().any(|server| server.view.borrow().id().is_none()) {
         return None;
     }
     // An unassigned slot goes to the node that has its keys.
-    let keeper = (0..d.servers.len()).find(|n| {
-        let view = d.servers[*n].view.borrow();
-        source.is_none() && view.imports(slot) && view.primary().is_none()
-    });
+    let keeper = (0..d.servers.len()).find(|n| source.is_none() && is_importing(d, *n, slot));
     let target = keeper.or_else(|| importer(d, slot, source?)).unwrap_or(target);
     let both = is_running(d, target) && source.is_none_or(|source| is_running(d, source));
     both.then_some((source, target))
@@ -310,14 +297,13 @@ fn ends(d: &Deployment, at_hand: &Migration) -> Option<(Option<usize>, usize)> {
 /// The primary at the other end of a slot that is open at both. It may have keys already, so the
 /// move ends there, as with `cluster fix`, even if the server that stood for its shard has left.
 fn importer(d: &Deployment, slot: u16, source: usize) -> Option<usize> {
-    let end = d.servers[source].view.borrow().migration_target(slot)?;
-    (0..d.servers.len()).find(|n| {
-        let view = d.servers[*n].view.borrow();
-        is_running(d, *n)
-            && view.id() == Some(end)
-            && view.primary().is_none()
-            && view.imports(slot)
-    })
+    let end = d.view(source).migration_target(slot)?;
+    let is_end = |n: &usize| is_running(d, *n) && d.view(*n).id() == Some(end);
+    (0..d.servers.len()).filter(is_end).find(|n| is_importing(d, *n, slot))
+}
+
+fn is_importing(d: &Deployment, server: usize, slot: u16) -> bool {
+    d.view(server).primary().is_none() && d.view(server).imports(slot)
 }
 
 impl Deployment {

@@ -7,11 +7,12 @@ use crate::invariants::{
 };
 use crate::lossless::{CALM, Change, FAILOVER_LIMIT, Lossless, LosslessStats};
 use crate::operator::Operator;
+use crate::partitions::{Cut, between, change_latency, one_way, separate};
 use crate::plan::{Fault, FaultKind, Plan, Target};
 use crate::pubsub::PubSubStats;
 use crate::slot_jobs::Method;
 use machine::Span;
-use sim::HostId;
+use sim::{HostId, World};
 
 /// The statistics of a run that violated no invariant.
 #[derive(Clone, Copy, Default, Debug)]
@@ -36,23 +37,17 @@ pub(crate) struct RunStats {
 
 impl RunStats {
     /// Collects the statistics of a finished deployment.
-    pub(crate) fn of(deployment: &Deployment, healing: Span) -> Self {
+    pub(crate) fn of(d: &Deployment, recovery_time: Span) -> Self {
+        let journal = d.journal.borrow();
         RunStats {
-            acknowledged: {
-                let journal = deployment.journal.borrow();
-                (journal.acks.len() + journal.proxy_acks.len()) as u64
-            },
-            fsynced: deployment.journal.borrow().fsynced.len() as u64,
-            lost: deployment.invariants.acknowledged.lost,
-            recovery_time: healing,
-            lasted: Span(deployment.world.time()),
-            tally: deployment
-                .record
-                .as_ref()
-                .map_or_else(PubSubStats::default, |r| r.borrow().tally),
-            delivered: deployment.streams.iter().map(|s| s.borrow().deliveries.count).sum(),
-            migrations: 0,
-            lossless: LosslessStats::default(),
+            acknowledged: (journal.acks.len() + journal.proxy_acks.len()) as u64,
+            fsynced: journal.fsynced.len() as u64,
+            lost: d.invariants.acknowledged.lost,
+            recovery_time,
+            lasted: Span(d.world.time()),
+            tally: d.record.as_ref().map(|record| record.borrow().tally).unwrap_or_default(),
+            delivered: d.streams.iter().map(|stream| stream.borrow().deliveries.count).sum(),
+            ..RunStats::default()
         }
     }
 }
@@ -69,8 +64,8 @@ struct ActiveFault {
     until: u64,
     kind: FaultKind,
     server: usize,
-    /// Pairs of hosts that were cut, or slowed, in this direction.
-    cuts: Vec<(HostId, HostId)>,
+    /// Pairs of hosts that were cut in this direction.
+    cuts: Vec<Cut>,
 }
 
 /// A process that is to die while it writes dies anyway after this long.
@@ -118,9 +113,8 @@ impl Run {
         self.deployment.run(Span::secs(2))?;
         for (number, fault) in plan.faults.iter().enumerate() {
             self.pass(fault.pause)?;
-            if let Some(lead) =
-                self.deployment.change_before(number, self.active_faults.is_empty())?
-            {
+            let is_calm = self.active_faults.is_empty();
+            if let Some(lead) = self.deployment.change_before(number, is_calm)? {
                 self.pass(lead)?;
             }
             self.begin(fault)?;
@@ -129,11 +123,8 @@ impl Run {
                 if fault.kind == FaultKind::Displace && may_fail_over {
                     let is_served =
                         |d: &Deployment| d.shards().iter().all(|slot| d.writer(*slot).is_some());
-                    self.deployment.wait(
-                        "the displaced server is replaced",
-                        bound(plan),
-                        is_served,
-                    )?;
+                    let goal = "the displaced server is replaced";
+                    self.deployment.wait(goal, bound(plan), is_served)?;
                 }
                 self.pass(Span(fault.lasts.0 + 1))?;
                 self.deployment.if_lossless(Lossless::disturb);
@@ -189,14 +180,14 @@ impl Run {
     fn pass(&mut self, span: Span) -> Outcome<()> {
         let end = self.deployment.world.time() + span.0;
         loop {
-            let due = self.active_faults.iter().map(|trouble| trouble.until).min();
+            let due = self.active_faults.iter().map(|active| active.until).min();
             let next = due.unwrap_or(end).min(end);
             let left = next.saturating_sub(self.deployment.world.time());
             self.deployment.run(Span(left))?;
             let now = self.deployment.world.time();
-            while let Some(at) = self.active_faults.iter().position(|t| t.until <= now) {
-                let trouble = self.active_faults.remove(at);
-                self.end(&trouble);
+            while let Some(at) = self.active_faults.iter().position(|active| active.until <= now) {
+                let active = self.active_faults.remove(at);
+                self.end(&active);
             }
             if now >= end {
                 return Ok(());
@@ -216,7 +207,7 @@ impl Run {
             None => primary,
             Some(number) => *d.replicas(primary).get(number)?,
         };
-        let ill = self.active_faults.iter().any(|trouble| trouble.server == victim);
+        let ill = self.active_faults.iter().any(|active| active.server == victim);
         (!ill && d.servers[victim].health == Health::Running).then_some(victim)
     }
 
@@ -234,26 +225,17 @@ impl Run {
         );
         let silenced = (is_silent && self.active_faults.is_empty()).then_some(server);
         d.if_lossless(|lossless, now| lossless.on_fault(silenced, now));
-        let mut cuts = Vec::new();
-        let mut slowed = Vec::new();
+        let (hosts, mut cuts) = (d.hosts(), Vec::new());
         match fault.kind {
             FaultKind::Kill { dump, writes } => kill(d, server, dump, writes)?,
             FaultKind::Pause => d.pause(server),
             FaultKind::Stall => d.world.pause(node),
             FaultKind::Partition { shard, client } => {
-                cuts = between(d, &side(d, server, shard, client))
+                cuts = between(&side(d, server, shard, client), &hosts)
             }
-            FaultKind::HalfOpen { inward } => {
-                cuts = between(d, &[host]);
-                cuts.retain(|(from, _)| (*from == host) != inward);
-            }
-            FaultKind::Slow => slowed = between(d, &[host]),
-            FaultKind::Reset => {
-                let hosts: Vec<HostId> = d.hosts().filter(|other| *other != host).collect();
-                for other in hosts {
-                    d.world.reset(host, other);
-                }
-            }
+            FaultKind::HalfOpen { inward } => cuts = one_way(host, inward, &hosts),
+            FaultKind::Slow => change_latency(&mut d.world, host, &hosts, |nanos| nanos * SLOWER),
+            FaultKind::Reset => separate(&mut d.world, &[host], &hosts, World::reset),
             FaultKind::Crash => d.crash(server),
             FaultKind::FullDisk => d.world.fill_disk(host, true),
             FaultKind::SlowDisk => d.world.slow_disk(host, SLOWER),
@@ -279,10 +261,7 @@ impl Run {
         for (from, to) in &cuts {
             d.world.cut_one_way(*from, *to);
         }
-        for (from, to) in &slowed {
-            d.world.link(*from, *to).latency *= SLOWER;
-        }
-        cuts.extend(slowed);
+
         let until = d.world.time() + fault.lasts.0;
         self.active_faults.push(ActiveFault { until, kind: fault.kind, server, cuts });
         Ok(())
@@ -295,7 +274,7 @@ impl Run {
         if !self.deployment.streams.is_empty() {
             return Ok(());
         }
-        let last = self.active_faults.iter().map(|trouble| trouble.until).max().unwrap_or(0);
+        let last = self.active_faults.iter().map(|active| active.until).max().unwrap_or(0);
         self.pass(Span(last.saturating_sub(self.deployment.world.time())))?;
         let d = &mut self.deployment;
         let slot = d.shards()[fault.target.shard];
@@ -305,34 +284,22 @@ impl Run {
         }
     }
 
-    fn end(&mut self, trouble: &ActiveFault) {
-        let (d, server) = (&mut self.deployment, trouble.server);
+    fn end(&mut self, active: &ActiveFault) {
+        let (d, server) = (&mut self.deployment, active.server);
+        let (host, hosts) = (d.servers[server].host, d.hosts());
         d.if_lossless(|lossless, now| lossless.on_fault(None, now));
-        match trouble.kind {
+        match active.kind {
             FaultKind::Kill { .. } | FaultKind::Restart | FaultKind::Displace => d.restart(server),
             FaultKind::Pause => d.resume(server),
-            FaultKind::Stall => {
-                let node = d.servers[server].node;
-                d.world.resume(node);
-            }
+            FaultKind::Stall => d.world.resume(d.servers[server].node),
             FaultKind::Crash => {
                 d.power_on(server);
                 d.keep_alive(server);
             }
-            FaultKind::SlowDisk => {
-                let host = d.servers[server].host;
-                d.world.slow_disk(host, 1);
-            }
-            FaultKind::FullDisk | FaultKind::RestartOnFullDisk => {
-                let host = d.servers[server].host;
-                d.world.fill_disk(host, false);
-            }
-            FaultKind::Partition { .. } | FaultKind::HalfOpen { .. } => self.heal(&trouble.cuts),
-            FaultKind::Slow => {
-                for (from, to) in &trouble.cuts {
-                    d.world.link(*from, *to).latency /= SLOWER;
-                }
-            }
+            FaultKind::SlowDisk => d.world.slow_disk(host, 1),
+            FaultKind::FullDisk | FaultKind::RestartOnFullDisk => d.world.fill_disk(host, false),
+            FaultKind::Partition { .. } | FaultKind::HalfOpen { .. } => self.heal(&active.cuts),
+            FaultKind::Slow => change_latency(&mut d.world, host, &hosts, |nanos| nanos / SLOWER),
             FaultKind::Reset
             | FaultKind::Clock { .. }
             | FaultKind::ManualFailover { .. }
@@ -343,21 +310,20 @@ impl Run {
     }
 
     /// Joins what was cut, unless another fault cuts it as well.
-    fn heal(&mut self, cuts: &[(HostId, HostId)]) {
-        let cutting = self.active_faults.iter().filter(|trouble| trouble.kind != FaultKind::Slow);
-        let others: Vec<_> = cutting.flat_map(|t| t.cuts.clone()).collect();
+    fn heal(&mut self, cuts: &[Cut]) {
+        let others: Vec<Cut> =
+            self.active_faults.iter().flat_map(|active| active.cuts.clone()).collect();
         for cut in cuts.iter().filter(|cut| !others.contains(cut)) {
-            let back = others.contains(&(cut.1, cut.0));
             self.deployment.world.heal(cut.0, cut.1);
-            if back {
+            if others.contains(&(cut.1, cut.0)) {
                 self.deployment.world.cut_one_way(cut.1, cut.0);
             }
         }
     }
 
     fn end_all(&mut self) {
-        for trouble in std::mem::take(&mut self.active_faults) {
-            self.end(&trouble);
+        for active in std::mem::take(&mut self.active_faults) {
+            self.end(&active);
         }
         self.deployment.world.heal_all();
     }
@@ -372,9 +338,7 @@ fn bound(plan: &Plan) -> Span {
 fn side(d: &Deployment, server: usize, shard: bool, client: bool) -> Vec<HostId> {
     let mut side = vec![d.servers[server].host];
     if shard {
-        let primary = d.servers[server].view.borrow().primary();
-        let is = |n: &usize| primary.is_some() && d.servers[*n].view.borrow().id() == primary;
-        let primary = (0..d.servers.len()).find(is).unwrap_or(server);
+        let primary = d.primary_of(server);
         let all = d.replicas(primary).into_iter().chain([primary]);
         side.extend(all.filter(|n| *n != server).map(|n| d.servers[n].host));
     }
@@ -411,11 +375,4 @@ fn send_to_replica(d: &mut Deployment, primary: usize, command: &str) {
 fn take_over(d: &mut Deployment, primary: usize) {
     d.has_had_takeover = true;
     send_to_replica(d, primary, "CLUSTER FAILOVER TAKEOVER");
-}
-
-/// All pairs of hosts of which one is on this side, both directions.
-fn between(d: &Deployment, side: &[HostId]) -> Vec<(HostId, HostId)> {
-    let others: Vec<HostId> = d.hosts().filter(|host| !side.contains(host)).collect();
-    let pairs = side.iter().flat_map(|a| others.iter().map(|b| (*a, *b)));
-    pairs.flat_map(|(a, b)| [(a, b), (b, a)]).collect()
 }

@@ -4,7 +4,7 @@ use crate::coverage;
 use crate::declared;
 use crate::deployment::Outcome;
 use crate::lossless::LosslessStats;
-use crate::options::{Mode, Options, Variant};
+use crate::options::{MODES, Mode, Options, Variant};
 use crate::outage;
 use crate::plan::Plan;
 use crate::pubsub::PubSubStats;
@@ -15,7 +15,6 @@ use sim::World;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};
-use std::process::ExitCode;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -25,13 +24,15 @@ thread_local! {
 }
 
 /// What all threads share.
+#[derive(Default)]
 struct Runner {
     next: u64,
     end: u64,
     total: Total,
     reached: BTreeSet<Mark>,
     failed: bool,
-    told: Instant,
+    /// When progress was last printed, since the start.
+    printed: Duration,
 }
 
 /// Results of all seeds so far.
@@ -53,8 +54,8 @@ struct Total {
     lossless: LosslessStats,
 }
 
-/// Runs the seeds that the options select.
-pub(crate) fn run(options: &Options) -> ExitCode {
+/// Runs the seeds that the options select, and returns whether all have passed.
+pub(crate) fn run(options: &Options) -> bool {
     let mode = options.variant;
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
@@ -66,47 +67,39 @@ pub(crate) fn run(options: &Options) -> ExitCode {
     }));
     let begun = Instant::now();
     let end = options.count.map_or(u64::MAX, |count| options.first.saturating_add(count));
-    let swarm = Runner {
-        next: options.first,
-        end,
-        total: Total::default(),
-        reached: BTreeSet::new(),
-        failed: false,
-        told: Instant::now(),
-    };
-    let swarm = Mutex::new(swarm);
+    let runner = Mutex::new(Runner { next: options.first, end, ..Runner::default() });
     std::thread::scope(|scope| {
         for _ in 0..options.threads {
-            scope.spawn(|| run_worker(options, &swarm, begun));
+            scope.spawn(|| run_worker(options, &runner, begun));
         }
     });
-    let swarm = swarm.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
+    let runner = runner.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
     if std::io::stderr().is_terminal() {
         eprint!("\r\x1b[K");
     }
-    println!("{} in {:.1?}", swarm.total.line(), begun.elapsed());
-    if swarm.failed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+    println!("{} in {:.1?}", runner.total.line(), begun.elapsed());
+    !runner.failed
 }
 
 /// One thread: a seed after the other.
-fn run_worker(options: &Options, swarm: &Mutex<Runner>, begun: Instant) {
+fn run_worker(options: &Options, runner: &Mutex<Runner>, begun: Instant) {
     let mode = options.variant;
     loop {
         let seed = {
-            let mut swarm = lock(swarm);
+            let mut runner = lock(runner);
             let late = options.time.is_some_and(|time| begun.elapsed() >= time);
-            if swarm.failed && !options.keep_going || late || swarm.next >= swarm.end {
+            if runner.failed && !options.keep_going || late || runner.next >= runner.end {
                 return;
             }
-            swarm.next += 1;
-            swarm.next - 1
+            runner.next += 1;
+            runner.next - 1
         };
         CURRENT_SEED.set(Some(seed));
         let ((plan, world, outcome), marks) =
             coverage::observe(options.without, || run_seed(seed, mode));
         CURRENT_SEED.set(None);
-        let mut swarm = lock(swarm);
-        for mark in marks.into_iter().filter(|mark| options.marks && swarm.reached.insert(*mark)) {
+        let mut runner = lock(runner);
+        for mark in marks.into_iter().filter(|mark| options.marks && runner.reached.insert(*mark)) {
             println!("{mark:?} is reached by seed {seed}");
         }
         if options.transcript {
@@ -115,16 +108,13 @@ fn run_worker(options: &Options, swarm: &Mutex<Runner>, begun: Instant) {
         }
         match outcome {
             Ok(metrics) => {
-                swarm.total.add(seed, &metrics);
-                swarm.progress(options, begun);
+                runner.total.add(seed, &metrics);
+                runner.progress(options, begun);
             }
             Err(why) => {
-                let at = world.time() as f64 / 1e9;
-                swarm.failed = true;
-                println!(
-                    "\n{plan}{}",
-                    failure_message(seed, mode, &format!("at {at:.3} s: {why}"))
-                );
+                let why = format!("at {:.3} s: {why}", world.time() as f64 / 1e9);
+                runner.failed = true;
+                println!("\n{plan}{}", failure_message(seed, mode, &why));
             }
         }
     }
@@ -141,36 +131,36 @@ fn run_seed(
     if mode == Mode::Outages {
         let plan = outage::Plan::new(seed);
         let plan = if lossless { plan.with_lossless() } else { plan };
-        let mut story = outage::Run::new(&plan);
-        let outcome = story.execute(&plan);
-        return (plan.to_string(), story.deployment.world, outcome);
+        let (world, outcome) = outage::run(&plan);
+        return (plan.to_string(), world, outcome);
     }
     if matches!(mode, Mode::Sentinels | Mode::Replication) {
         let plan = sentinels::Plan::new(seed);
         let plan = if mixed { plan.with_full_disks_and_waits() } else { plan };
         let plan = if lossless { plan.with_lossless(mode == Mode::Replication) } else { plan };
-        let mut story = sentinels::Run::new(&plan);
-        let outcome = story.execute(&plan);
-        return (plan.to_string(), story.into_world(), outcome);
+        let mut run = sentinels::Run::new(&plan);
+        let outcome = run.execute(&plan);
+        return (plan.to_string(), run.into_world(), outcome);
     }
     let (pubsub, proxies) = (mode == Mode::PubSub, mode == Mode::Proxies);
     let plan = Plan { pubsub, proxies, streams: mode == Mode::Streams, ..Plan::new(seed) };
     let plan = if mode == Mode::Migrations { Plan::of_migrations(seed) } else { plan };
     let plan = if mixed { plan.with_mixed_settings() } else { plan };
     let plan = if lossless { plan.with_lossless() } else { plan };
-    let mut story = Run::new(&plan);
-    let outcome = story.execute(&plan);
-    (plan.to_string(), story.deployment.world, outcome)
+    let mut run = Run::new(&plan);
+    let outcome = run.execute(&plan);
+    (plan.to_string(), run.deployment.world, outcome)
 }
 
-fn lock(swarm: &Mutex<Runner>) -> std::sync::MutexGuard<'_, Runner> {
-    swarm.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+fn lock(runner: &Mutex<Runner>) -> std::sync::MutexGuard<'_, Runner> {
+    runner.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
 fn failure_message(seed: u64, Variant { mode, lossless, mixed }: Variant, why: &str) -> String {
-    let flags = [(lossless, " --lossless"), (mixed, " --mixed"), (true, mode.argument())];
+    let mode = MODES.iter().map(|(option, other)| (*other == mode, *option));
+    let options = [(lossless, "--lossless"), (mixed, "--mixed")].into_iter().chain(mode);
     let argument: String =
-        flags.iter().filter_map(|(is_set, flag)| is_set.then_some(*flag)).collect();
+        options.filter(|(is_set, _)| *is_set).map(|(_, option)| format!(" {option}")).collect();
     format!(
         "FAILED: seed {seed} {why}\nto play it again:\n  \
          cargo sim{argument} --seed {seed} --transcript"
@@ -182,10 +172,10 @@ impl Runner {
     fn progress(&mut self, options: &Options, begun: Instant) {
         let terminal = std::io::stderr().is_terminal();
         let every = Duration::from_secs(if terminal { 0 } else { 30 });
-        if self.told.elapsed() < every {
+        if begun.elapsed() < self.printed + every {
             return;
         }
-        self.told = Instant::now();
+        self.printed = begun.elapsed();
         let done = match (options.time, options.count) {
             (Some(time), _) => begun.elapsed().as_secs_f64() / time.as_secs_f64().max(1.0),
             (None, count) => self.total.seeds as f64 / count.unwrap_or(1).max(1) as f64,
@@ -218,18 +208,12 @@ impl Total {
     }
 
     fn line(&self) -> String {
+        let Total { seeds, virtual_secs, acknowledged, kept, lost, seeds_with_losses, .. } = self;
         let mut line = format!(
-            "{} seeds, {} virtual s, {} writes acknowledged ({} on all disks), {} lost in {} seeds \
-             with cuts or crashes (most in {}), all served after at most {} ms (seed {})",
-            self.seeds,
-            self.virtual_secs,
-            self.acknowledged,
-            self.kept,
-            self.lost,
-            self.seeds_with_losses,
-            self.most_lost.1,
-            self.longest_ms,
-            self.slowest
+            "{seeds} seeds, {virtual_secs} virtual s, {acknowledged} writes acknowledged ({kept} \
+             on all disks), {lost} lost in {seeds_with_losses} seeds with cuts or crashes (most in \
+             {}), all served after at most {} ms (seed {})",
+            self.most_lost.1, self.longest_ms, self.slowest
         );
         if self.tally.heard > 0 {
             line.push_str(&format!(", {}", self.tally));
@@ -285,13 +269,9 @@ mod tests {
     fn replay(mode: Mode, lossless: bool) -> Vec<RunStats> {
         let lines = include_str!("../../../regressions.txt").lines();
         let lines = lines.filter_map(|line| line.split('#').next()).filter(|line| !line.is_empty());
-        let seeds = lines.filter_map(|line| {
-            let options = parse(line);
-            let variant = options.variant;
-            (variant.mode == mode && variant.lossless == lossless)
-                .then_some((options.first, variant))
-        });
-        seeds.map(|(seed, variant)| pass(seed, variant)).collect()
+        let is_wanted =
+            |run: &Options| run.variant.mode == mode && run.variant.lossless == lossless;
+        lines.map(parse).filter(is_wanted).map(|run| pass(run.first, run.variant)).collect()
     }
 
     #[test]
@@ -325,10 +305,9 @@ mod tests {
     fn lossless_seeds_that_once_failed_pass() {
         let modes = [Mode::Usual, Mode::Outages, Mode::Sentinels, Mode::Replication];
         let mut all = LosslessStats::default();
-        modes
-            .into_iter()
-            .flat_map(|mode| replay(mode, true))
-            .for_each(|stats| all.add(&stats.lossless));
+        for stats in modes.into_iter().flat_map(|mode| replay(mode, true)) {
+            all.add(&stats.lossless);
+        }
         assert!(all.checked > 1000 && all.timed > 0, "little happened: {all}");
     }
 

@@ -14,7 +14,7 @@
 mod transcript;
 
 use crate::deployment::{Deployment, DeploymentSpec, Health, Outcome};
-use crate::server::{PORT, Settings, Tuning, ip};
+use crate::server::{PORT, ip};
 use machine::Span;
 use node::config::Aof;
 use sim::InboundPolicy;
@@ -47,29 +47,7 @@ struct Scenario {
 pub(crate) fn deployment(line: &str) -> Outcome<(u64, DeploymentSpec)> {
     let words = line.strip_prefix("deployment").ok_or("the first line must be a deployment")?;
     let (mut seed, mut common) = (1, Vec::new());
-    let mut shape = DeploymentSpec {
-        primaries: 3,
-        replicas: 1,
-        spare: 0,
-        joiners: 0,
-        clients: 2,
-        latency: Span::micros(500),
-        message_delay: Span::micros(50),
-        think_time: Span::millis(50),
-        reads: false,
-        lossless: None,
-        settings: Settings {
-            node_timeout: 2000,
-            save: String::new(),
-            full_coverage: false,
-            backlog: 1 << 20,
-            validity: 10,
-            tuning: Tuning::default(),
-            aof: Aof::default(),
-            standalone: false,
-            overrides: Vec::new(),
-        },
-    };
+    let mut shape = DeploymentSpec::default();
     for word in words.split_whitespace() {
         let (name, value) = word.split_once('=').ok_or_else(|| format!("what is '{word}'?"))?;
         let number = || value.parse::<u64>().map_err(|_| format!("'{value}' is no number"));
@@ -88,16 +66,14 @@ pub(crate) fn deployment(line: &str) -> Outcome<(u64, DeploymentSpec)> {
             "witnesses" => {
                 let address = |word| Ok(format!("{}:{PORT}", ip(self::number(word, 100)?)));
                 let addresses = value.split(',').map(address).collect::<Outcome<Vec<_>>>()?;
-                common.extend([
-                    ("lossless-witnesses", addresses.join(" ")),
-                    ("lossless", "yes".into()),
-                ]);
+                common.push(("lossless-witnesses", addresses.join(" ")));
+                common.push(("lossless", "yes".into()));
             }
             "lease" => common.push(("lossless-lease", value.into())),
             _ => return Err(format!("what is '{name}'?")),
         }
     }
-    shape.settings.overrides = vec![common; shape.primaries * (1 + shape.replicas) + shape.spare];
+    shape.settings.overrides = vec![common; shape.founders()];
     Ok((seed, shape))
 }
 
@@ -134,37 +110,24 @@ impl Scenario {
             "when" => {
                 let (server, rest) = rest.split_once(" logs \"").ok_or("when N logs \"TEXT\"")?;
                 let (text, action) = rest.split_once("\" ").ok_or("when N logs \"TEXT\" ACTION")?;
-                let (server, text) = (self.server(server)?, text.to_owned());
+                let server = number(server, self.deployment.servers.len())?;
                 let from = self.deployment.world.transcript().len();
-                let host = format!("s{server}");
-                self.deployment.wait("the line", WHEN_TIMEOUT, |d| {
-                    let news = &d.world.transcript()[from..];
-                    news.iter().any(|entry| entry.host == host && entry.text.contains(&text))
-                })?;
+                self.deployment
+                    .wait("the line", WHEN_TIMEOUT, |d| has_logged(d, server, from, text))?;
                 self.act(action)
             }
             "within" => {
                 let (time, condition) = rest.split_once(' ').ok_or("within TIME CONDITION")?;
-                let words: Vec<String> = condition.split_whitespace().map(String::from).collect();
-                holds(&self.deployment, &words)?;
-                self.deployment.wait(condition, span(time)?, |d| holds(d, &words) == Ok(true))?;
+                holds(&self.deployment, condition)?;
+                self.deployment
+                    .wait(condition, span(time)?, |d| holds(d, condition) == Ok(true))?;
                 self.note(&format!("{condition}: yes"));
                 Ok(())
             }
-            "expect" => {
-                let words: Vec<String> = rest.split_whitespace().map(String::from).collect();
-                if holds(&self.deployment, &words)? {
-                    Ok(())
-                } else {
-                    Err(String::from("it is not so"))
-                }
-            }
+            "expect" if holds(&self.deployment, rest)? => Ok(()),
+            "expect" => Err(String::from("it is not so")),
             _ => Err(format!("what is '{word}'?")),
         }
-    }
-
-    fn server(&self, word: &str) -> Outcome<usize> {
-        number(word, self.deployment.servers.len())
     }
 
     fn note(&mut self, text: &str) {
@@ -179,129 +142,67 @@ impl Scenario {
         }
         self.note(action);
         let d = &mut self.deployment;
-        let count = d.servers.len();
-        match &words[..] {
+        let (count, hosts) = (d.servers.len(), d.hosts());
+        let server = |word: &str| number(word, count);
+        let host = |word: &str| server(word).map(|server| hosts[server]);
+        let mut apply = |servers: &[&str], action: fn(&mut Deployment, usize)| {
+            servers.iter().try_for_each(|word| server(word).map(|server| action(d, server)))
+        };
+        match words[..] {
             ["heal"] => d.world.heal_all(),
             ["quiet"] => d.journal.borrow_mut().writes_paused = true,
-            ["kill", servers @ ..] => {
-                for word in servers {
-                    d.kill(number(word, count)?);
-                }
+            ["kill", ref servers @ ..] => apply(servers, Deployment::kill)?,
+            ["restart", ref servers @ ..] => apply(servers, Deployment::restart)?,
+            ["crash", ref servers @ ..] => apply(servers, Deployment::crash)?,
+            ["power", ref servers @ ..] => apply(servers, Deployment::power_on)?,
+            ["stall", n] => d.world.pause(d.servers[server(n)?].node),
+            ["unstall", n] => d.world.resume(d.servers[server(n)?].node),
+            ["stop", n] => d.pause(server(n)?),
+            ["continue", n] => d.resume(server(n)?),
+            ["displace", n] => d.displace(server(n)?),
+            ["terminate", n] => d.terminate(server(n)?)?,
+            ["move", n] => d.relocate(server(n)?),
+            ["lose", n, file] => d.world.remove_file(host(n)?, file),
+            ["failover", n, ref option @ ..] => {
+                d.expect_ok(server(n)?, &format!("CLUSTER FAILOVER {}", option.join(" ")))?;
             }
-            ["restart", servers @ ..] => {
-                for word in servers {
-                    d.restart(number(word, count)?);
-                }
-            }
-            ["failover", server, option @ ..] => {
-                let server = number(server, count)?;
-                d.expect_ok(server, &format!("CLUSTER FAILOVER {}", option.join(" ")))?;
-            }
-            ["lose", server, file] => {
-                let host = d.servers[number(server, count)?].host;
-                d.world.remove_file(host, file);
-            }
-            ["stall", server] => {
-                let node = d.servers[number(server, count)?].node;
-                d.world.pause(node);
-            }
-            ["unstall", server] => {
-                let node = d.servers[number(server, count)?].node;
-                d.world.resume(node);
-            }
-            ["stop", server] => d.pause(number(server, count)?),
-            ["continue", server] => d.resume(number(server, count)?),
-            ["crash", servers @ ..] => {
-                for word in servers {
-                    d.crash(number(word, count)?);
-                }
-            }
-            ["power", servers @ ..] => {
-                for word in servers {
-                    d.power_on(number(word, count)?);
-                }
-            }
-            _ => return self.act_as_operator(&words),
-        }
-        Ok(())
-    }
-
-    /// What an operator does with commands and files.
-    fn act_as_operator(&mut self, words: &[&str]) -> Outcome<()> {
-        let d = &mut self.deployment;
-        let count = d.servers.len();
-        match words {
-            ["displace", server] => d.displace(number(server, count)?),
-            ["terminate", server] => d.terminate(number(server, count)?)?,
-            ["send", server, command @ ..] => {
+            ["send", n, ref command @ ..] => {
                 let mut command = command.join(" ");
-                for (number, id) in (0..count).filter_map(|index| Some((index, id(d, index)?))) {
-                    command = command.replace(&format!("<{number}>"), id.as_str());
+                for number in (0..count).filter(|number| d.view(*number).id().is_some()) {
+                    command = command.replace(&format!("<{number}>"), &d.name(number));
                 }
-                d.expect_reply(number(server, count)?, &command)?;
+                d.expect_reply(server(n)?, &command)?;
             }
-            ["verify", server, command @ .., "=", expected] => {
-                let reply = show(&d.expect_reply(number(server, count)?, &command.join(" "))?);
-                if reply != *expected {
+            ["verify", n, ref command @ .., relation @ ("=" | "has"), expected] => {
+                let reply = show(&d.expect_reply(server(n)?, &command.join(" "))?);
+                let has_line = relation == "has" && reply.lines().any(|line| line == expected);
+                if reply != expected && !has_line {
                     return Err(format!("the reply is {reply}"));
                 }
             }
-            ["verify", server, command @ .., "has", expected] => {
-                let reply = show(&d.expect_reply(number(server, count)?, &command.join(" "))?);
-                if !reply.lines().any(|line| line == *expected) {
-                    return Err(format!("the reply is {reply}"));
-                }
+            ["backup", n] => {
+                d.expect_ok(server(n)?, "SAVE")?;
+                self.backup = d.world.file(host(n)?, "dump.rdb").ok_or("there is no dump")?.into();
             }
-            ["backup", server] => {
-                let server = number(server, count)?;
-                d.expect_ok(server, "SAVE")?;
-                let dump = d.world.file(d.servers[server].host, "dump.rdb");
-                self.backup = dump.ok_or("there is no dump")?.to_vec();
+            ["restore", n] => d.world.write_file(host(n)?, "dump.rdb", &self.backup),
+            ["reset", a, b] => d.world.reset(host(a)?, host(b)?),
+            ["cut", a, "from", b] => d.world.cut(host(a)?, host(b)?),
+            ["cut", ref side @ ..] => {
+                let member = |word: &&str| match word.strip_prefix("client") {
+                    Some(client) => Ok(d.clients[number(client, d.clients.len())?]),
+                    None => host(word),
+                };
+                let side = side.iter().map(member).collect::<Outcome<Vec<_>>>()?;
+                d.partition(&side);
             }
-            ["restore", server] => {
-                let host = d.servers[number(server, count)?].host;
-                d.world.write_file(host, "dump.rdb", &self.backup);
-            }
-            _ => return self.act_on_network(words),
-        }
-        Ok(())
-    }
-
-    /// What happens to hosts' links rather than to processes.
-    fn act_on_network(&mut self, words: &[&str]) -> Outcome<()> {
-        let d = &mut self.deployment;
-        let count = d.servers.len();
-        match words {
-            ["reset", a, b] => {
-                let (a, b) = (number(a, count)?, number(b, count)?);
-                let (a, b) = (d.servers[a].host, d.servers[b].host);
-                d.world.reset(a, b);
-            }
-            ["cut", a, "from", b] => {
-                let (a, b) = (number(a, count)?, number(b, count)?);
-                let (a, b) = (d.servers[a].host, d.servers[b].host);
-                d.world.cut(a, b);
-            }
-            ["cut", side @ ..] => {
-                let mut hosts = Vec::new();
-                for word in side {
-                    hosts.push(match word.strip_prefix("client") {
-                        Some(word) => d.clients[number(word, d.clients.len())?],
-                        None => d.servers[number(word, count)?].host,
-                    });
-                }
-                d.partition(&hosts);
-            }
-            ["move", server] => d.relocate(number(server, count)?),
-            ["door", server, how] => {
-                let door = match *how {
+            ["door", n, how] => {
+                let policy = match how {
                     "open" => InboundPolicy::Open,
                     "shut" => InboundPolicy::Shut,
                     "answered" => InboundPolicy::Answered,
                     _ => return Err(format!("what is '{how}'?")),
                 };
-                let host = d.servers[number(server, count)?].host;
-                d.world.set_inbound_policy(host, door);
+                d.world.set_inbound_policy(host(n)?, policy);
             }
             _ => return Err(String::from("an unknown action")),
         }
@@ -310,18 +211,13 @@ impl Scenario {
 
     /// Adds each server's own view of roles, slots and states to the transcript.
     fn show(&mut self) {
-        let mut lines = Vec::new();
         for number in 0..self.deployment.servers.len() {
-            lines.push(format!("| {number}  {}", self.row(number)));
+            let row = self.row(number);
+            self.deployment.world.note(&format!("| {number}  {row}"));
         }
-        let d = &self.deployment;
-        let journal = d.journal.borrow();
-        let lost = d.invariants.acknowledged.lost;
-        lines.push(format!("| clients: {} writes acknowledged, {lost} lost", journal.acks.len()));
-        drop(journal);
-        for line in &lines {
-            self.deployment.world.note(line);
-        }
+        let d = &mut self.deployment;
+        let (writes, lost) = (d.journal.borrow().acks.len(), d.invariants.acknowledged.lost);
+        d.world.note(&format!("| clients: {writes} writes acknowledged, {lost} lost"));
     }
 
     /// How a server takes itself and the others.
@@ -366,54 +262,44 @@ fn number(word: &str, count: usize) -> Outcome<usize> {
 }
 
 /// Whether a condition holds now; an error if it is none.
-fn holds(d: &Deployment, words: &[String]) -> Outcome<bool> {
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let count = d.servers.len();
-    let running = |n: usize| d.servers[n].health == Health::Running;
-    let primary = |n: usize| d.servers[n].view.borrow().primary();
-    match &words[..] {
-        ["whole"] => Ok(d.is_healthy()),
-        [server, "primary"] => {
-            let server = number(server, count)?;
-            Ok(running(server) && primary(server).is_none())
+fn holds(d: &Deployment, condition: &str) -> Outcome<bool> {
+    let server = |word| number(word, d.servers.len());
+    let is_running = |n: usize| d.servers[n].health == Health::Running;
+    let writes = |n: usize| (0..16384).any(|slot| d.servers[n].writes(slot, d.world.time()));
+    Ok(match condition.split_whitespace().collect::<Vec<_>>()[..] {
+        ["whole"] => d.is_healthy(),
+        [n, "primary"] => is_running(server(n)?) && d.view(server(n)?).primary().is_none(),
+        [n, "replica", "of", primary] => {
+            let (n, replicas) = (server(n)?, d.replicas(server(primary)?));
+            is_running(n) && replicas.contains(&n) && d.invariants.offsets.is_linked(n)
         }
-        [server, "replica", "of", of] => {
-            let (server, of) = (number(server, count)?, number(of, count)?);
-            let followed = primary(server).is_some() && primary(server) == id(d, of);
-            Ok(running(server) && followed && d.invariants.offsets.is_linked(server))
-        }
-        [server, "writes"] => {
-            let server = number(server, count)?;
-            Ok((0..16384).any(|slot| d.servers[server].writes(slot, d.world.time())))
-        }
-        [server, "writes", "nothing"] => {
-            let server = number(server, count)?;
-            Ok((0..16384).all(|slot| !d.servers[server].writes(slot, d.world.time())))
-        }
-        [server, "has", file] => {
-            Ok(d.world.file(d.servers[number(server, count)?].host, file).is_some())
-        }
-        [server, "logged", text @ ..] => {
-            let (host, text) = (format!("s{}", number(server, count)?), text.join(" "));
-            Ok(d.world
-                .transcript()
-                .iter()
-                .any(|entry| entry.host == host && entry.text.contains(&text)))
-        }
+        [n, "writes"] => writes(server(n)?),
+        [n, "writes", "nothing"] => !writes(server(n)?),
+        [n, "has", file] => d.world.file(d.servers[server(n)?].host, file).is_some(),
+        [n, "logged", ref text @ ..] => has_logged(d, server(n)?, 0, &text.join(" ")),
         ["epoch", epoch] => {
             let epoch: u64 = epoch.parse().map_err(|_| "epoch NUMBER")?;
-            let current =
-                |view: &crate::server::NodeView| view.topology.as_ref().map(|t| t.current_epoch);
-            Ok((0..count)
-                .all(|n| !running(n) || current(&d.servers[n].view.borrow()) == Some(epoch)))
+            let current = |n| d.view(n).topology.as_ref().map(|topology| topology.current_epoch);
+            (0..d.servers.len()).all(|n| !is_running(n) || current(n) == Some(epoch))
         }
-        ["lost", lost] => Ok(d.invariants.acknowledged.lost.to_string() == **lost),
-        _ => Err(String::from("an unknown condition")),
-    }
+        ["lost", lost] => d.invariants.acknowledged.lost.to_string() == lost,
+        _ => return Err(String::from("an unknown condition")),
+    })
 }
 
-fn id(d: &Deployment, server: usize) -> Option<cluster::NodeId> {
-    d.servers[server].view.borrow().id()
+/// Whether a server has logged `text` in an entry of the transcript from index `from` on.
+fn has_logged(d: &Deployment, server: usize, from: usize, text: &str) -> bool {
+    let host = format!("s{server}");
+    d.world.transcript()[from..].iter().any(|entry| entry.host == host && entry.text.contains(text))
+}
+
+/// Forms the cluster of a `deployment` line.
+#[cfg(test)]
+pub(crate) fn formed(line: &str) -> Deployment {
+    let (seed, shape) = deployment(line).expect("the line is valid");
+    let mut deployment = Deployment::new(seed, shape);
+    deployment.form().expect("the cluster forms");
+    deployment
 }
 
 #[cfg(test)]

@@ -11,7 +11,6 @@ mod fixtures;
 mod invariants;
 mod lossless;
 mod operations;
-mod partitions;
 mod plan;
 mod programs;
 #[cfg(test)]

@@ -113,7 +113,7 @@ impl NodeView {
 }
 
 /// How servers are set up.
-#[derive(Clone, Debug)]
+#[derive(Clone, Default, Debug)]
 pub(crate) struct Settings {
     pub(crate) node_timeout: u64,
     pub(crate) save: String,
@@ -207,14 +207,14 @@ impl Settings {
         control: Address,
         keeper: Option<Address>,
         view: &Rc<RefCell<NodeView>>,
-        told: &Rc<Cell<u64>>,
+        changes: &Rc<Cell<u64>>,
     ) -> Box<dyn Machine> {
         let node = new_node(self.config(lossless), seed, control, None);
         let node = keeper.into_iter().fold(node, Node::with_lease_keeper);
         let (epoch, share) = (view.borrow().epoch, view.borrow().share);
         let starts = view.borrow().starts + 1;
         *view.borrow_mut() = NodeView { epoch, share, starts, ..NodeView::default() };
-        Box::new(ObservedNode { node, view: Rc::clone(view), told: Rc::clone(told) })
+        Box::new(ObservedNode { node, view: Rc::clone(view), changes: Rc::clone(changes) })
     }
 
     /// The control plane of a server.
@@ -262,7 +262,7 @@ impl Machine for NoControlPlane {
 struct ObservedNode {
     node: Node,
     view: Rc<RefCell<NodeView>>,
-    told: Rc<Cell<u64>>,
+    changes: Rc<Cell<u64>>,
 }
 
 impl ObservedNode {
@@ -271,11 +271,11 @@ impl ObservedNode {
         let until = self.node.witness_lease_end();
         let was_lapsed = view.witnessed_until.is_some_and(|end| end <= now.mono);
         let is_back = std::mem::replace(&mut view.witnessed_until, until) != until && was_lapsed;
-        self.told.set(self.told.get() + u64::from(is_back));
+        self.changes.set(self.changes.get() + u64::from(is_back));
         if view.has_slot_jobs || self.node.has_slot_jobs() {
             let closed = (0..TAGS).map(slot_of).filter(|slot| self.node.is_slot_closed(*slot));
             let closed: Vec<u16> = closed.collect();
-            self.told.set(self.told.get() + u64::from(closed != view.closed));
+            self.changes.set(self.changes.get() + u64::from(closed != view.closed));
             let epoch = view.epoch;
             for slot in &closed {
                 _ = view.closed_in.entry(*slot).or_insert(epoch);
@@ -296,18 +296,17 @@ impl Machine for ObservedNode {
             let mut view = self.view.borrow_mut();
             let mut news = true;
             match message {
-                ToNode::Topology(topology) if view.is_shown(topology) => {
-                    view.topology = Some(Arc::clone(topology));
-                    news = false;
-                }
                 ToNode::Topology(topology) => {
-                    view.epoch = topology.me().config_epoch;
+                    news = !view.is_shown(topology);
+                    if news {
+                        view.epoch = topology.me().config_epoch;
+                    }
                     view.topology = Some(Arc::clone(topology));
                 }
                 ToNode::Lease(lease) => view.lease = *lease,
                 _ => {}
             }
-            self.told.set(self.told.get() + u64::from(news));
+            self.changes.set(self.changes.get() + u64::from(news));
         }
         self.node.handle(now, event, out);
         self.observe(now);

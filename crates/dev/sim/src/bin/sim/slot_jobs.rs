@@ -6,6 +6,7 @@ use crate::deployment::{Deployment, Outcome};
 use machine::Span;
 use sim::SimRng;
 use sim::local_client::show;
+use wire::value::Value;
 
 /// The longest time between two commands.
 pub(crate) const REST: Span = Span::millis(250);
@@ -35,7 +36,7 @@ pub(crate) fn next_command(d: &Deployment, rng: &mut SimRng) -> Option<(usize, S
     }
     let other = d.servers[rng.below(d.servers.len())].view.borrow();
     let target = other.primary().or(other.id())?;
-    let view = d.servers[source].view.borrow();
+    let view = d.view(source);
     let slots = (0..TAGS).map(slot_of).filter(is_movable);
     let slots = slots.filter(|slot| *slot == first || view.owns(*slot) && rng.one_in(3));
     let ranges: String = slots.map(|slot| format!(" {slot} {slot}")).collect();
@@ -69,13 +70,11 @@ impl Deployment {
         self.run(Span::secs(1))?;
         let mut succeeded = 0;
         for server in 0..self.servers.len() {
-            let wire::value::Value::Array(jobs) =
-                self.expect_reply(server, "CLUSTER GETSLOTMIGRATIONS")?
-            else {
+            let Value::Array(jobs) = self.expect_reply(server, "CLUSTER GETSLOTMIGRATIONS")? else {
                 return Err(format!("server {server} does not list its jobs"));
             };
             for job in &jobs {
-                let wire::value::Value::Array(fields) = job else { continue };
+                let Value::Array(fields) = job else { continue };
                 match (&*show(&fields[3]), &*show(&fields[17])) {
                     ("EXPORT", "success") => succeeded += 1,
                     (_, "success" | "failed" | "cancelled") => {}
@@ -95,7 +94,7 @@ impl Deployment {
         }
         for tag in 0..TAGS {
             let slot = slot_of(tag);
-            let primary = self.writer(slot).ok_or_else(|| format!("slot {slot} has no writer"))?;
+            let primary = self.expect_writer(slot)?;
             let shard = [self.replicas(primary), vec![primary]].concat();
             let keys: String = string_keys(tag).map(|key| format!(" {key}")).collect();
             for server in 0..self.servers.len() {

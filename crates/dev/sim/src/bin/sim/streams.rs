@@ -11,7 +11,7 @@ pub(crate) use replies::{Id, id, ids, items};
 use crate::deployment::Deployment;
 use crate::invariants::Deliveries;
 use client::StreamClient;
-use role::{Kind, Role};
+use role::{Role, Step};
 use sim::SimRng;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,9 +21,14 @@ use std::rc::Rc;
 pub(crate) const STREAMS: usize = 4;
 /// The groups of each.
 pub(crate) const GROUPS: [&str; 2] = ["pair", "alone"];
-/// Who reads each.
-const READERS: [Kind; 4] =
-    [Kind::Reader, Kind::Consumer(GROUPS[0]), Kind::Consumer(GROUPS[0]), Kind::Consumer(GROUPS[1])];
+/// The first step of each client of a stream: a reader, three consumers and a producer.
+const CLIENTS: [Step; 5] = [
+    Step::Read,
+    Step::Create(GROUPS[0]),
+    Step::Create(GROUPS[0]),
+    Step::Create(GROUPS[1]),
+    Step::Add,
+];
 
 /// A stream's name. It lies in a slot of counters, which operators move.
 pub(crate) fn key(stream: usize) -> String {
@@ -45,8 +50,8 @@ impl Deployment {
         for stream in 0..STREAMS {
             let account: Rc<RefCell<StreamRecord>> = Rc::default();
             account.borrow_mut().deliveries.strict = self.invariants.acknowledged.strict;
-            for (number, kind) in READERS.into_iter().chain([Kind::Producer]).enumerate() {
-                let role = Role::new(kind, key(stream), number, &account);
+            for (number, step) in CLIENTS.into_iter().enumerate() {
+                let role = Role::new(step, key(stream), number, &account);
                 let client = StreamClient::new(role, self.servers.len(), &self.journal);
                 self.start_client(stream + number, client, rng.next_u64());
             }

@@ -7,7 +7,6 @@ use crate::deployment::{Deployment, Health, Outcome, Server};
 use crate::gossip_cost;
 use crate::server::{PORT, ip};
 use machine::Span;
-use sim::HostId;
 use std::time::Duration;
 use wire::slot::{SLOTS, slot};
 use wire::value::Value;
@@ -80,14 +79,9 @@ impl Zones {
             let slot = slot(key.as_bytes());
             keys[usize::from(slot) * shards / SLOTS] = (key, slot);
         }
-        let mut zones = Zones {
-            deployment: Deployment::new(1, shape),
-            shards,
-            keys,
-            writes: 0,
-            traffic: Vec::new(),
-        };
-        let hosts: Vec<HostId> = zones.deployment.hosts().collect();
+        let deployment = Deployment::new(1, shape);
+        let mut zones = Zones { deployment, shards, keys, writes: 0, traffic: Vec::new() };
+        let hosts = zones.deployment.hosts();
         for (server, host) in hosts.iter().enumerate() {
             for (peer, to) in hosts.iter().enumerate().filter(|(peer, _)| *peer != server) {
                 let latency = LATENCIES[usize::from(zones.zone(server) != zones.zone(peer))];

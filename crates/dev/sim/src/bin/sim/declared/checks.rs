@@ -83,17 +83,11 @@ pub(super) fn check_declared(set: &Set, world: &World) -> Outcome<()> {
                 && primary.copies.contains(&report.node)
         };
         let copies = reports[..set.shape.data_nodes()].iter().filter(is_copy).count();
-        let is_there = |witness: &&_| {
-            let is_it = |report: &Report| {
-                Some(format!("{witness}"))
-                    == report
-                        .witness
-                        .zip(report.address.as_ref())
-                        .map(|(id, at)| format!("{id}@{at}"))
-            };
-            reports.iter().any(is_it)
-        };
-        let witnesses = primary.witnesses.iter().filter(is_there).count();
+        let name =
+            |report: &Report| Some(format!("{}@{}", report.witness?, report.address.as_ref()?));
+        let present: Vec<String> = reports.iter().filter_map(name).collect();
+        let witnesses =
+            primary.witnesses.iter().filter(|one| present.contains(&one.to_string())).count();
         let share = SLOTS / set.shape.shards;
         if copies != 1 + set.shape.replicas || copies != primary.copies.len() {
             return fail(&format!(
@@ -109,12 +103,12 @@ pub(super) fn check_declared(set: &Set, world: &World) -> Outcome<()> {
             return fail(&format!("a shard has {} slots", primary.slots.len()));
         }
     }
-    let states =
-        set.pods[..set.count].iter().filter_map(|pod| pod.inspect(world, Node::deployment_state));
-    if states.flatten().collect::<BTreeSet<String>>().is_empty() {
-        Ok(())
-    } else {
+    let mut states =
+        set.pods[..set.count].iter().map(|pod| pod.inspect(world, Node::deployment_state));
+    if states.any(|state| state.flatten().is_some()) {
         fail("the manager has not finished")
+    } else {
+        Ok(())
     }
 }
 

@@ -90,12 +90,11 @@ impl PodClient {
         let operation = self.history.borrow_mut().on_request(tag, is_write, server, sent);
         let (floor, is_promised) = (progress.floor[tag], !self.is_given_up.get());
         self.pending = Some(Pending { operation, tag, sent, floor, is_promised });
-        let (increment, read) =
-            (format!("INCR shared:{{t{tag}}}"), format!("GET shared:{{t{tag}}}"));
+        if is_write {
+            return conn.send(&format!("INCR shared:{{t{tag}}}"));
+        }
         // A read counts only on a primary.
-        let requests =
-            if is_write { vec![&*increment] } else { vec!["MULTI", "ROLE", &read, "EXEC"] };
-        for words in requests {
+        for words in ["MULTI", "ROLE", &format!("GET shared:{{t{tag}}}"), "EXEC"] {
             conn.send(words);
         }
     }

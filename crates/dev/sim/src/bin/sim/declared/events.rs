@@ -6,8 +6,10 @@ use super::plan::{Event, Plan};
 use super::pods::Site;
 use crate::deployment::Outcome;
 use crate::lossless::Persistence;
+use crate::partitions::separate;
 use deployment::Shape;
 use machine::{Signal, Span};
+use sim::World;
 
 const TICK: Span = Span::millis(50);
 /// How long a deployment may take to reach a state. It waits for up to 40 s for a flapping server.
@@ -79,27 +81,30 @@ impl Site {
         }
     }
 
+    fn wait_until(&mut self, failure: &str, holds: impl Fn(&Site) -> bool) -> Outcome<Span> {
+        self.wait(|site| if holds(site) { Ok(()) } else { Err(failure.into()) })
+    }
+
+    /// The servers that have an address.
+    fn with_address(&self, set: usize) -> Vec<usize> {
+        let pods = &self.sets[set].pods;
+        (0..pods.len()).filter(|number| pods[*number].ip.is_some()).collect()
+    }
+
     /// Waits for the declared state, removes the servers that are not in it, and waits for a write
     /// to every counter.
     pub(super) fn settle(&mut self, set: usize) -> Outcome<Span> {
         let waited = self.wait(|site| check_declared(&site.sets[set], &site.world))?;
-        let surplus = self.sets[set].count..self.sets[set].pods.len();
-        for number in
-            surplus.filter(|index| self.sets[set].pods[*index].ip.is_some()).collect::<Vec<_>>()
-        {
+        let count = self.sets[set].count;
+        for number in self.with_address(set).into_iter().filter(|number| *number >= count) {
             self.stop(set, number)?;
             self.destroy(set, number);
         }
         let now = self.world.time();
         self.sets[set].progress.borrow_mut().is_hurried = true;
-        self.wait(|site| {
-            let written = site.sets[set].progress.borrow().written;
-            written
-                .iter()
-                .all(|at| *at > now)
-                .then_some(())
-                .ok_or("a counter takes no write".into())
-        })?;
+        let is_written =
+            |site: &Site| site.sets[set].progress.borrow().written.iter().all(|at| *at > now);
+        self.wait_until("a counter takes no write", is_written)?;
         self.sets[set].progress.borrow_mut().is_hurried = false;
         self.wait(|site| check_declared(&site.sets[set], &site.world))?;
         Ok(waited)
@@ -114,13 +119,8 @@ impl Site {
     }
 
     fn await_exit(&mut self, set: usize, number: usize) -> Outcome<()> {
-        self.wait(|site| {
-            if site.sets[set].pods[number].is_running(&site.world) {
-                Err(format!("server {number} does not exit"))
-            } else {
-                Ok(())
-            }
-        })?;
+        let has_exited = |site: &Site| !site.sets[set].pods[number].is_running(&site.world);
+        self.wait_until(&format!("server {number} does not exit"), has_exited)?;
         // The host's kernel delivers what the process has sent.
         self.run(TICK)
     }
@@ -182,9 +182,7 @@ impl Site {
     }
 
     fn restart_each(&mut self, keeps_disks: bool, has_faults: bool) -> Outcome<()> {
-        let running: Vec<usize> = (0..self.sets[0].pods.len())
-            .filter(|index| self.sets[0].pods[*index].ip.is_some())
-            .collect();
+        let running = self.with_address(0);
         // A server that is no longer named has nothing to be restarted with.
         let is_named = |number: &usize| self.plan.has_one_name || *number < self.sets[0].count;
         for number in running.into_iter().filter(is_named).rev().collect::<Vec<_>>() {
@@ -213,8 +211,7 @@ impl Site {
         let all = 0..self.sets[0].count;
         if self.plan.persistence != Persistence::Always || self.rng.one_in(2) {
             for number in all.clone() {
-                let process = self.sets[0].pods[number].process;
-                if let Some(process) = process {
+                if let Some(process) = self.sets[0].pods[number].process {
                     self.world.signal(process, Signal::Terminate);
                 }
                 self.run_up_to(10)?;
@@ -251,16 +248,14 @@ impl Site {
         }
         let is_done =
             |site: &Site| site.sets[0].pods.iter().all(|pod| pod.command.borrow().is_none());
-        self.wait(|site| is_done(site).then_some(()).ok_or("CONFIG SET fails".into()))?;
+        self.wait_until("CONFIG SET fails", is_done)?;
         // Faults should hit the steps, which begin when the deployment is calm.
         self.run_up_to(7000)
     }
 
     /// Faults that destroy no copy. They may overlap.
     fn inject_faults(&mut self) -> Outcome<()> {
-        let running: Vec<usize> = (0..self.sets[0].pods.len())
-            .filter(|index| self.sets[0].pods[*index].is_running(&self.world))
-            .collect();
+        let running = self.running();
         let (mut paused, mut dead) = (Vec::new(), Vec::new());
         for _ in 0..self.rng.between(1, 4) {
             let [number, other] = [(); 2].map(|()| self.rng.pick(&running));
@@ -272,10 +267,10 @@ impl Site {
             let is_durable =
                 self.plan.persistence == Persistence::Always && self.sets[0].is_founded();
             match (self.rng.between(0, 7), process) {
-                (0 | 1, _) => running
-                    .iter()
-                    .filter(|peer| **peer != number)
-                    .for_each(|peer| world.cut(host, pods[*peer].host)),
+                (0 | 1, _) => {
+                    let hosts = Vec::from_iter(running.iter().map(|peer| pods[*peer].host));
+                    separate(world, &[host], &hosts, World::cut);
+                }
                 (2, _) if host != peer => world.cut_one_way(host, peer),
                 (3, _) if host != peer => world.reset(host, peer),
                 (kind @ (5 | 6), Some(process)) if is_durable => {
@@ -296,10 +291,9 @@ impl Site {
             self.run_up_to(longest)?;
         }
         self.world.heal_all();
-        paused
-            .iter()
-            .filter_map(|index| self.sets[0].pods[*index].process)
-            .for_each(|process| self.world.resume(process));
+        for process in paused.iter().filter_map(|number| self.sets[0].pods[*number].process) {
+            self.world.resume(process);
+        }
         for number in dead {
             self.start(0, number);
         }

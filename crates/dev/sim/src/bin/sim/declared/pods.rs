@@ -163,11 +163,11 @@ impl Site {
         ];
         let hosts: Vec<HostId> =
             sets.iter().flat_map(|set| &set.pods).map(|pod| pod.host).collect();
-        for (a, b) in
-            hosts.iter().flat_map(|a| hosts.iter().map(move |b| (*a, *b))).filter(|(a, b)| a != b)
-        {
-            let link = world.link(a, b);
-            (link.latency, link.jitter) = (plan.latency * 100, plan.latency * 900);
+        for &from in &hosts {
+            for &to in hosts.iter().filter(|to| **to != from) {
+                let link = world.link(from, to);
+                (link.latency, link.jitter) = (plan.latency * 100, plan.latency * 900);
+            }
         }
         let (rng, plan) = (SimRng::new(!plan.seed), plan.clone());
         Site { world, rng, plan, sets, released: Vec::new(), next_address: 0, stale: Vec::new() }
@@ -323,11 +323,8 @@ impl Site {
             for (number, pod) in pods.iter().enumerate() {
                 self.world.set_dns(host, &format!("{name}-{number}"), pod.ip.into_iter().collect());
             }
-            self.world.set_dns(
-                host,
-                &format!("{name}-all"),
-                pods.iter().filter_map(|pod| pod.ip).collect(),
-            );
+            let all = pods.iter().filter_map(|pod| pod.ip).collect();
+            self.world.set_dns(host, &format!("{name}-all"), all);
         }
     }
 }

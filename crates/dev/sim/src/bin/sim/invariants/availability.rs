@@ -20,11 +20,8 @@ pub(crate) fn every_slot_is_served(deployment: &mut Deployment, bound: Span) -> 
         }
         // A client picks its counters at random, and a slow one may not have tried all yet.
         let journal = deployment.journal.borrow();
-        if round >= 40
-            && unwritten
-                .iter()
-                .any(|counter| journal.attempts.get(counter) != attempts.get(counter))
-        {
+        let was_tried = |counter| journal.attempts.get(counter) != attempts.get(counter);
+        if round >= 40 && unwritten.iter().any(was_tried) {
             break;
         }
     }

@@ -3,7 +3,6 @@
 
 use crate::counter_client::slot_of;
 use crate::deployment::{Deployment, Outcome};
-use crate::proxy_clients::check_client_violation;
 use crate::streams::{id, ids, items, key};
 use machine::Span;
 use sim::local_client::show;
@@ -22,7 +21,7 @@ pub(crate) fn readers_are_served(deployment: &mut Deployment) -> Outcome<()> {
         deployment.expect_reply(primary, &words)?;
         eventually(deployment, stream, caught_up)?;
     }
-    check_client_violation(&deployment.journal.borrow())
+    deployment.journal.borrow().check()
 }
 
 /// Retries a check on a stream's primary until it passes, and returns that server.

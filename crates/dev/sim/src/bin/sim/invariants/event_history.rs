@@ -79,9 +79,7 @@ mod tests {
     use super::*;
 
     fn cluster() -> Deployment {
-        let (seed, shape) = crate::scenario::deployment("deployment seed=1").unwrap();
-        let mut deployment = Deployment::new(seed, shape);
-        deployment.form().unwrap();
+        let mut deployment = crate::scenario::formed("deployment seed=1");
         deployment.run(Span::secs(2)).unwrap();
         deployment
     }

@@ -5,7 +5,6 @@ use crate::counter_client::{TAGS, slot_of};
 use crate::deployment::{Deployment, Outcome};
 use crate::pubsub::{Channel, PLAIN_CHANNELS};
 use machine::Span;
-use std::rc::Rc;
 
 /// Time limit for subscribers to resubscribe.
 const SETTLED: Span = Span::secs(10);
@@ -35,17 +34,13 @@ pub(crate) fn check_message_delivery(deployment: &mut Deployment) -> Outcome<()>
             deployment.send(server, &format!("{} {text}", channel.command("PUBLISH")));
         }
     }
-    let (awaited, record) = (Rc::clone(&record), record);
-    if !deployment.until(BOUND, |_| awaited.borrow().awaited.is_empty())? {
+    if !deployment.until(BOUND, |_| record.borrow().awaited.is_empty())? {
         let awaited = &record.borrow().awaited;
-        let some: Vec<_> = awaited
-            .iter()
-            .take(5)
-            .map(|(subscriber, text)| {
-                let said = record.borrow().find(text).map(|(_, _, said)| said);
-                format!("subscriber {subscriber} misses {text} ({said:?})")
-            })
-            .collect();
+        let describe = |(subscriber, text): &(usize, String)| {
+            let said = record.borrow().find(text).map(|(_, _, said)| said);
+            format!("subscriber {subscriber} misses {text} ({said:?})")
+        };
+        let some: Vec<_> = awaited.iter().take(5).map(describe).collect();
         return Err(format!("{} messages have not come: {}", awaited.len(), some.join(", ")));
     }
     Ok(())
@@ -53,7 +48,7 @@ pub(crate) fn check_message_delivery(deployment: &mut Deployment) -> Outcome<()>
 
 /// The channels that a server accepts publishes for: plain ones, and those of its shard.
 fn channels(deployment: &Deployment, server: usize) -> Vec<Channel> {
-    let view = deployment.servers[server].view.borrow();
+    let view = deployment.view(server);
     let mine = |tag: &usize| view.topology.as_ref().is_some_and(|t| t.is_mine(slot_of(*tag)));
     let shards = (0..TAGS).filter(mine).map(|tag| Channel { sharded: true, tag });
     (0..PLAIN_CHANNELS).map(|tag| Channel { sharded: false, tag }).chain(shards).collect()

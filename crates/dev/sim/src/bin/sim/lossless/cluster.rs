@@ -19,7 +19,7 @@ const POWER_FAILURE: Span = Span::millis(300);
 impl DeploymentSpec {
     /// The servers are each other's witnesses.
     pub(crate) fn layout(&self, single: bool, faults: usize) -> Layout {
-        let members = self.primaries * (1 + self.replicas) + self.spare;
+        let members = self.founders();
         let shard =
             |server| if server < members { server % self.primaries } else { self.primaries };
         let servers = 0..members + self.joiners;

@@ -11,8 +11,9 @@ use sim::World;
 use std::collections::BTreeMap;
 
 /// Which ends of a process its data survives completely.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(crate) enum Persistence {
+    #[default]
     None,
     AtShutdown,
     Always,

@@ -51,10 +51,8 @@ impl Liveness {
         let Some(Some(report)) = servers.reports.get(primary) else { return };
         let host = servers.processes()[primary].host;
         let is_on_host = |address: &&str| {
-            servers
-                .processes()
-                .iter()
-                .any(|process| process.host == host && process.address.to_string() == *address)
+            let mut neighbours = servers.processes().iter().filter(|process| process.host == host);
+            neighbours.any(|process| process.address.to_string() == *address)
         };
         let witnesses = || report.directives.witnesses.split(' ');
         let copies =
@@ -65,9 +63,8 @@ impl Liveness {
             && !spec.is_plain
             && !spec.manual_failover_only;
         let Some(shard) = report.shard().filter(|_| is_calm && is_replaceable) else { return };
-        let lease = Span::millis(
-            Some(spec.leases_ms[primary]).filter(|millis| *millis > 0).unwrap_or(1000),
-        );
+        let millis = spec.leases_ms[primary];
+        let lease = Span::millis(if millis > 0 { millis } else { 1000 });
         self.awaited = Some(Awaited { primary, shard: shard.into(), since: now, lease });
     }
 

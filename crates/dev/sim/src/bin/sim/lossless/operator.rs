@@ -22,6 +22,7 @@ const SENTINEL_TIME: Span = Span::secs(40);
 const NEW_SHARD: &str = "To start a new shard, send LOSSLESS TAKEOVER";
 const DISABLE: &[&str] = &["CONFIG", "SET", "lossless", "no"];
 
+#[derive(Default)]
 pub(super) struct Operator {
     spec: Spec,
     wants_mode: bool,
@@ -45,18 +46,8 @@ pub(super) struct Operator {
 
 impl Operator {
     pub(super) fn new(spec: &Spec) -> Self {
-        Operator {
-            spec: spec.clone(),
-            wants_mode: spec.from_start,
-            witnesses: None,
-            is_enabled: spec.from_start,
-            restore: None,
-            abandoned: BTreeSet::new(),
-            retry_at: BTreeMap::new(),
-            roles_agreed_at: 0,
-            has_moved_role: false,
-            was_needed: false,
-        }
+        let is_enabled = spec.from_start;
+        Operator { spec: spec.clone(), wants_mode: is_enabled, is_enabled, ..Operator::default() }
     }
 
     pub(super) fn wants_mode(&self) -> bool {
@@ -98,10 +89,7 @@ impl Operator {
             }
             if report.shard().is_some_and(|id| self.abandoned.contains(id)) {
                 self.send(world, servers, server, &["LOSSLESS", "FORGET"]);
-            } else if report
-                .field("lossless_reason")
-                .is_some_and(|reason| reason.contains(NEW_SHARD))
-            {
+            } else if report.field("lossless_reason").is_some_and(|why| why.contains(NEW_SHARD)) {
                 // No server changes its address in a run, so it is not a member of that shard.
                 self.send(world, servers, server, &["LOSSLESS", "TAKEOVER"]);
             } else {

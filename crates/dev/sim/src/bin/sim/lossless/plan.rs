@@ -21,7 +21,7 @@ pub(crate) struct Layout {
 }
 
 /// The lossless settings of a run.
-#[derive(Clone, Debug)]
+#[derive(Clone, Default, Debug)]
 pub(crate) struct Spec {
     /// The initial `lossless-witnesses` of each server.
     pub(crate) witnesses: Vec<String>,
@@ -91,15 +91,13 @@ impl Spec {
             witnesses: layout.shards.iter().map(|shard| layout.list(&sets[*shard])).collect(),
             min_replicas: usize::from(rng.one_in(3) && has_replicas),
             from_start: rng.one_in(2),
-            is_control: false,
             remote_writers: rng.one_in(2),
             loses_state_file: rng.one_in(2),
             persistence: layout.persistence,
             single: layout.single,
-            manual_failover_only: false,
-            is_plain: false,
             changes: changes(rng, layout, sets[0].clone()),
             leases_ms: leases_ms(rng, layout.shards.len()),
+            ..Spec::default()
         }
     }
 

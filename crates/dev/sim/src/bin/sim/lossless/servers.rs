@@ -39,6 +39,7 @@ pub(super) struct Shard {
     pub(super) tags: Tags,
 }
 
+#[derive(Default)]
 pub(super) struct Servers {
     processes: Vec<Process>,
     probes: Vec<(Address, Rc<RefCell<ProbeState>>)>,
@@ -67,16 +68,8 @@ impl Servers {
             probes.push((machine, state));
             machines.push((process.host, machine));
         }
-        let servers = Servers {
-            reports: vec![None; probes.len()],
-            processes,
-            probes,
-            persistence: spec.persistence,
-            without_files: BTreeSet::new(),
-            shards: BTreeMap::new(),
-            failovers: 0,
-        };
-        (servers, machines)
+        let (reports, persistence) = (vec![None; probes.len()], spec.persistence);
+        (Servers { processes, probes, persistence, reports, ..Servers::default() }, machines)
     }
 
     pub(super) fn count(&self) -> usize {

@@ -2,7 +2,7 @@
 
 use crate::deployment::DeploymentSpec;
 use crate::lossless::{Change, Spec};
-use crate::server::{Settings, Tuning};
+use crate::server::Settings;
 use machine::Span;
 use node::config::Aof;
 use sim::SimRng;
@@ -99,26 +99,21 @@ fn deployment(rng: &mut SimRng) -> DeploymentSpec {
     let settings = Settings {
         node_timeout: rng.pick(&[1000, 2000]),
         save: rng.pick(&["", "", "2 1"]).into(),
-        full_coverage: false,
         backlog: rng.pick(&[16 << 10, 1 << 20]),
-        validity: 10,
-        tuning: Tuning::default(),
         aof,
         standalone: apart,
-        overrides: Vec::new(),
+        ..DeploymentSpec::default().settings
     };
     DeploymentSpec {
         primaries: if apart { rng.between(1, 3) as usize } else { 3 },
         replicas: if apart { 0 } else { rng.below(2) },
-        spare: 0,
-        joiners: 0,
         clients: rng.between(2, 7) as usize,
         latency: rng.pick(&[Span::micros(200), Span::millis(2)]),
         message_delay: rng.pick(&[Span::micros(50), Span::millis(2)]),
         think_time: rng.pick(&[Span::millis(1), Span::millis(10)]),
         reads: true,
-        lossless: None,
         settings,
+        ..DeploymentSpec::default()
     }
 }
 
@@ -133,14 +128,13 @@ fn outage(rng: &mut SimRng, shape: &DeploymentSpec) -> Outage {
         11 => Kind::Switch,
         _ => Kind::Slow,
     };
-    let count = (shape.primaries * (1 + shape.replicas)) as u64;
     let one = rng.one_in(2);
     Outage {
         pause: Span::micros(rng.between(1, 1_500_000)),
         value: rng.pick(&[0, 0, 300, 70_000]),
         rewrite: rng.one_in(2),
         kind,
-        server: one.then(|| rng.between(0, count) as usize),
+        server: one.then(|| rng.below(shape.founders())),
         lasts: Span::millis(rng.pick(&[10, 300, 3000])),
         gap: Span::millis(rng.pick(&[0, 0, 30, 700])),
     }

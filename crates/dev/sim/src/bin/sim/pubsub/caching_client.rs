@@ -33,13 +33,8 @@ impl CachingClient {
         counter_clients: usize,
         record: &Rc<RefCell<PubSubRecord>>,
     ) -> Self {
-        CachingClient {
-            number,
-            servers,
-            counter_clients,
-            record: Rc::clone(record),
-            ..Self::default()
-        }
+        let record = Rc::clone(record);
+        CachingClient { number, servers, counter_clients, record, ..Self::default() }
     }
 
     fn forget(&mut self) {

@@ -1,6 +1,5 @@
 //! What happened in a scenario: a timeline for readers, and an outline for the golden files.
 
-use super::id;
 use crate::deployment::Deployment;
 use sim::Entry;
 use std::collections::BTreeMap;
@@ -9,12 +8,7 @@ use std::fmt::Write;
 /// What happened since the cluster was formed: what servers logged, what was done, what was
 /// shown. Nodes go by their numbers.
 pub(super) fn timeline(d: &Deployment) -> String {
-    let mut names = BTreeMap::new();
-    for number in 0..d.servers.len() {
-        if let Some(id) = id(d, number) {
-            names.insert(id.to_string(), number.to_string());
-        }
-    }
+    let names = (0..d.servers.len()).map(|number| (d.name(number), number.to_string())).collect();
     let entries = d.world.transcript().iter().filter(|entry| entry.time >= d.formed);
     let lines =
         entries.filter_map(|entry| line(entry, d.formed)).map(|line| name_nodes(&line, &names));

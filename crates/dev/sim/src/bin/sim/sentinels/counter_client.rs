@@ -5,7 +5,7 @@
 use super::deployment::Deployment;
 use super::programs::{GROUP, server_at};
 use crate::client::{Client, Connection};
-use crate::counter_client::{Ack, Journal, key};
+use crate::counter_client::{Ack, Journal};
 use machine::Span;
 use sim::local_client::show;
 use std::cell::RefCell;
@@ -34,8 +34,8 @@ pub(super) struct CounterClient {
     rest: Span,
     sentinels: Vec<SocketAddr>,
     servers: usize,
-    /// The one to ask next.
-    next_sentinel: usize,
+    /// How many Sentinels or servers it has tried.
+    tries: usize,
     step: Step,
     sent: u64,
 }
@@ -43,16 +43,8 @@ pub(super) struct CounterClient {
 impl CounterClient {
     pub(super) fn new(number: usize, sentinels: &[SocketAddr], site: &Deployment) -> Self {
         let (journal, rest) = (Rc::clone(&site.journal), site.shape.think_time);
-        let (sentinels, servers, next_sentinel) = (sentinels.to_vec(), site.shape.servers, number);
-        CounterClient {
-            number,
-            journal,
-            rest,
-            sentinels,
-            servers,
-            next_sentinel,
-            ..Self::default()
-        }
+        let (sentinels, servers) = (sentinels.to_vec(), site.shape.servers);
+        CounterClient { number, journal, rest, sentinels, servers, ..Self::default() }
     }
 
     fn fail(&mut self, conn: &mut Connection<'_>) {
@@ -65,10 +57,8 @@ impl CounterClient {
             Step::Where => format!("SENTINEL GET-MASTER-ADDR-BY-NAME {GROUP}"),
             Step::Role => String::from("ROLE"),
             Step::Write => {
-                let counter = (self.number, 0);
-                *self.journal.borrow_mut().attempts.entry(counter).or_default() += 1;
                 self.sent = conn.now;
-                format!("INCR {}", key(self.number, 0))
+                self.journal.borrow_mut().increment(self.number, 0)
             }
         };
         conn.send(&words);
@@ -81,14 +71,14 @@ impl Client for CounterClient {
         if conn.is_timed_out() {
             self.fail(conn);
         } else if conn.is_down() {
-            self.next_sentinel += 1;
+            self.tries += 1;
+            let next = self.number + self.tries;
             if self.sentinels.is_empty() {
                 self.step = Step::Role;
-                return conn.connect(self.next_sentinel % self.servers);
+                return conn.connect(next % self.servers);
             }
             self.step = Step::Where;
-            let place = self.sentinels[self.next_sentinel % self.sentinels.len()];
-            conn.connect_to(place);
+            conn.connect_to(self.sentinels[next % self.sentinels.len()]);
         } else if !conn.is_busy() && !self.journal.borrow().writes_paused {
             self.ask(conn);
         }

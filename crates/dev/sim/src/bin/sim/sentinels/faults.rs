@@ -1,14 +1,14 @@
 //! Starts and ends the faults of a Sentinel run, which may overlap.
 
 use super::deployment::Deployment;
-use super::invariants::{DISKS_ARE_LOST, KEPT, all_agree};
-use super::partitions::{Cut, Partitions, between};
+use super::invariants::{KEPT, all_agree};
 use super::plan::{Fault, FaultKind, Target};
 use super::programs::GROUP;
 use crate::deployment::Health;
 use crate::invariants::Tags;
+use crate::partitions::{Cut, Partitions, between, change_latency, one_way, separate};
 use machine::Span;
-use sim::HostId;
+use sim::{HostId, World};
 
 /// How many times longer packets of a slow host take.
 const SLOWER: u64 = 50;
@@ -40,18 +40,18 @@ struct ActiveFault {
 impl Faults {
     /// When the next one ends.
     pub(super) fn next_end(&self) -> Option<u64> {
-        self.all.iter().map(|trouble| trouble.until).min()
+        self.all.iter().map(|active| active.until).min()
     }
 
     /// When the last one ends.
     pub(super) fn last_end(&self) -> Option<u64> {
-        self.all.iter().map(|trouble| trouble.until).max()
+        self.all.iter().map(|active| active.until).max()
     }
 
     /// Whether no one-way partition or slow link is active.
     pub(super) fn are_plain(&self) -> bool {
         let is_half = |kind| matches!(kind, FaultKind::HalfOpen { .. } | FaultKind::Slow);
-        !self.all.iter().any(|trouble| is_half(trouble.kind))
+        !self.all.iter().any(|active| is_half(active.kind))
     }
 
     /// Whether no fault is active.
@@ -70,7 +70,7 @@ impl Faults {
         // Between two slow hosts packets would take a minute, and arrive after the end.
         let is_slow =
             |active: &ActiveFault| active.kind == FaultKind::Slow && fault.kind == active.kind;
-        let ill = self.all.iter().any(|trouble| trouble.host == host || is_slow(trouble));
+        let ill = self.all.iter().any(|active| active.host == host || is_slow(active));
         if ill || site.programs[program].health != Health::Running {
             return site.world.note(&format!("nobody for: {fault}"));
         }
@@ -85,10 +85,9 @@ impl Faults {
         let mut cuts = Vec::new();
         match fault.kind {
             FaultKind::Kill { wiped } => {
-                // Only one server may lose its data at a time, or no copy would remain.
-                let wiped = wiped && DISKS_ARE_LOST && is_whole;
                 site.kill(program);
-                if wiped {
+                // Only one server may lose its data at a time, or no copy would remain.
+                if wiped && is_whole {
                     site.lose_data(program);
                     if let Some(lossless) = &site.lossless {
                         lossless.on_disk_lost(&mut site.world, program);
@@ -108,15 +107,9 @@ impl Faults {
                 let side = hosts.iter().enumerate().filter(joins).map(|(_, other)| *other);
                 cuts = between(&side.collect::<Vec<HostId>>(), &hosts);
             }
-            FaultKind::HalfOpen { inward } => {
-                cuts = between(&[host], &hosts);
-                cuts.retain(|(from, _)| (*from == host) != inward);
-            }
-            FaultKind::Slow => self.slow(host, &hosts, site, true),
-            FaultKind::Reset => {
-                let others = hosts.iter().filter(|other| **other != host);
-                others.for_each(|other| site.world.reset(host, *other));
-            }
+            FaultKind::HalfOpen { inward } => cuts = one_way(host, inward, &hosts),
+            FaultKind::Slow => change_latency(&mut site.world, host, &hosts, |time| time * SLOWER),
+            FaultKind::Reset => separate(&mut site.world, &[host], &hosts, World::reset),
             FaultKind::Failover => request_failover(site, program),
             FaultKind::Flush { .. } => flush(site, program),
             FaultKind::Restore => site.world.note("no restore: another fault is active"),
@@ -131,63 +124,41 @@ impl Faults {
 
     /// Records whether a fault begins before the deployment has recovered from the last one.
     fn record_overlap(&mut self, kind: FaultKind, host: HostId, is_whole: bool, site: &Deployment) {
-        let dies = matches!(
-            kind,
-            FaultKind::Kill { .. }
-                | FaultKind::Restart
-                | FaultKind::RestartOnFullDisk
-                | FaultKind::Power
-        );
+        use FaultKind::{Kill, Power, Restart, RestartOnFullDisk};
+        let dies = matches!(kind, Kill { .. } | Restart | RestartOnFullDisk | Power);
         self.orphaned |= dies && !is_whole && site.on(host).iter().any(|n| *n < site.shape.servers);
         self.is_recovering &= !is_whole;
         self.orphaned |= self.is_recovering;
-        let is_plain = site.shape.lossless.as_ref().is_some_and(|spec| spec.is_plain);
-        self.is_recovering |= dies && is_plain && !site.is_lossless();
-    }
-
-    fn slow(&self, host: HostId, hosts: &[HostId], site: &mut Deployment, begins: bool) {
-        for (from, to) in between(&[host], hosts) {
-            let link = site.world.link(from, to);
-            link.latency = if begins { link.latency * SLOWER } else { link.latency / SLOWER };
-        }
+        self.is_recovering |= dies && site.shape.is_plain() && !site.is_lossless();
     }
 
     /// Cuts what is to be cut now, and nothing else.
     fn cut(&mut self, site: &mut Deployment) {
-        let wanted = self.all.iter().flat_map(|trouble| trouble.cuts.iter().copied()).collect();
+        let wanted = self.all.iter().flat_map(|active| active.cuts.iter().copied()).collect();
         self.reach.set(wanted, &mut site.world);
     }
 
-    /// Ends the faults that are due, and returns whether there were any.
-    pub(super) fn end_due(&mut self, site: &mut Deployment) -> bool {
-        let now = site.world.time();
+    /// Ends the faults that are due by `time`, and returns whether there were any.
+    pub(super) fn end_due(&mut self, time: u64, site: &mut Deployment) -> bool {
         let due: Vec<ActiveFault> =
-            self.all.extract_if(.., |trouble| trouble.until <= now).collect();
-        for trouble in &due {
-            self.end(trouble, site);
+            self.all.extract_if(.., |active| active.until <= time).collect();
+        for active in &due {
+            self.end(active, site);
         }
         self.cut(site);
         !due.is_empty()
     }
 
-    /// Ends all.
-    pub(super) fn end_all(&mut self, site: &mut Deployment) {
-        for trouble in std::mem::take(&mut self.all) {
-            self.end(&trouble, site);
-        }
-        self.cut(site);
-    }
-
-    fn end(&self, trouble: &ActiveFault, site: &mut Deployment) {
+    fn end(&self, active: &ActiveFault, site: &mut Deployment) {
         site.if_lossless(|lossless, now| lossless.on_fault(None, now));
-        match trouble.kind {
-            FaultKind::Kill { .. } | FaultKind::Restart => site.restart(trouble.program),
-            FaultKind::RestartOnFullDisk => site.world.fill_disk(trouble.host, false),
-            FaultKind::Pause => site.resume(trouble.program),
-            FaultKind::Power => site.power_on(trouble.host),
+        match active.kind {
+            FaultKind::Kill { .. } | FaultKind::Restart => site.restart(active.program),
+            FaultKind::RestartOnFullDisk => site.world.fill_disk(active.host, false),
+            FaultKind::Pause => site.resume(active.program),
+            FaultKind::Power => site.power_on(active.host),
             FaultKind::Slow => {
                 let hosts = site.hosts();
-                self.slow(trouble.host, &hosts, site, false);
+                change_latency(&mut site.world, active.host, &hosts, |time| time / SLOWER);
             }
             FaultKind::Partition { .. }
             | FaultKind::HalfOpen { .. }

@@ -3,8 +3,10 @@
 use super::deployment::Deployment;
 use super::plan::{DeploymentSpec, Plan};
 use super::programs;
+use crate::partitions::separate;
 use crate::server::{PORT, ip};
 use machine::Span;
+use sim::World;
 
 /// The lease, and the time to elect and announce a successor.
 pub(super) const BOUND: Span = Span::millis(1100);
@@ -63,9 +65,6 @@ pub(super) fn fail(
 }
 
 pub(super) fn partition(site: &mut Deployment, server: usize) {
-    let host = site.programs[server].host;
-    site.hosts()
-        .into_iter()
-        .filter(|other| *other != host)
-        .for_each(|other| site.world.cut(host, other));
+    let (side, hosts) = ([site.programs[server].host], site.hosts());
+    separate(&mut site.world, &side, &hosts, World::cut);
 }

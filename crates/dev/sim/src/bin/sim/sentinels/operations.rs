@@ -164,8 +164,7 @@ pub(super) fn end_refusal(
     (replica, primary): (usize, usize),
 ) -> Outcome<()> {
     site.world.note(&format!("an operator ends the refusal of server {replica}"));
-    let is_plain = site.shape.lossless.as_ref().is_some_and(|spec| spec.is_plain);
-    if is_plain && site.programs[replica].field("master_refused") == Some("empty") {
+    if site.shape.is_plain() && site.programs[replica].field("master_refused") == Some("empty") {
         site.if_lossless(|lossless, _| lossless.on_manual_failover());
         site.request(replica, "REPLICAOF NO ONE")?;
         for server in (0..site.shape.servers).filter(|server| *server != replica) {

@@ -135,11 +135,8 @@ impl Plan {
         self.waits = !self.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Flush { .. }));
         let rng = &mut SimRng::new(self.seed ^ 0x6675_6c6c);
         let quick = Span::millis(rng.between(0, 50));
-        let wiped = Fault {
-            kind: FaultKind::Kill { wiped: true },
-            lasts: quick,
-            ..fault(rng, &self.shape, false)
-        };
+        let kind = FaultKind::Kill { wiped: true };
+        let wiped = Fault { kind, lasts: quick, ..fault(rng, &self.shape, false) };
         let full = Fault { kind: FaultKind::RestartOnFullDisk, ..fault(rng, &self.shape, false) };
         for fault in [full, wiped].into_iter().filter(|_| !self.single) {
             let at = rng.below(self.faults.len() + 1);
@@ -202,12 +199,8 @@ fn fault(rng: &mut SimRng, shape: &DeploymentSpec, calm: bool) -> Fault {
         1..=20 => rng.between(20, shape.down_after.as_millis()),
         _ => rng.between(1000, shape.down_after.as_millis() * 4),
     };
-    Fault {
-        pause: Span::millis(rng.between(10, 4000)),
-        kind,
-        target: whom,
-        lasts: Span::millis(lasts),
-    }
+    let pause = Span::millis(rng.between(10, 4000));
+    Fault { pause, kind, target: whom, lasts: Span::millis(lasts) }
 }
 
 impl fmt::Display for Plan {

@@ -8,7 +8,7 @@ use super::invariants::{
 };
 use super::operations;
 use super::plan::{CLIENTS, DeploymentSpec, Fault, FaultKind, Plan, Target};
-use super::wait_client::{Violation, WaitClient};
+use super::wait_client::WaitClient;
 use crate::client;
 use crate::counter_client::key;
 use crate::deployment::Outcome;
@@ -56,16 +56,12 @@ impl Run {
 
     /// Runs the plan and checks the invariants.
     pub(crate) fn execute(&mut self, plan: &Plan) -> Outcome<RunStats> {
-        let violation = Violation::default();
         for server in (0..plan.shape.servers).filter(|_| plan.waits) {
-            client::start(
-                &mut self.site.world,
-                self.site.clients[0],
-                WaitClient::new(server, &violation),
-            );
+            let client = WaitClient::new(server, &self.site.journal);
+            client::start(&mut self.site.world, self.site.clients[0], client);
         }
         let outcome = self.run_faults(plan);
-        violation.take().map_or(Ok(()), Err)?;
+        self.site.journal.borrow().check()?;
         // Whatever else went wrong may have come from that.
         check_one_leader_per_epoch(self.site.world.transcript(), plan.shape.sentinels)?;
         match &self.site.lossless {
@@ -110,7 +106,7 @@ impl Run {
             let end = self.faults.last_end().unwrap_or(0);
             self.pass(Span(end.saturating_sub(self.site.world.time())))?;
         }
-        self.faults.end_all(&mut self.site);
+        self.faults.end_due(u64::MAX, &mut self.site);
         self.site.world.note("all faults end");
         self.site.change_lossless(&Change::Enable)?;
         let healing = self.settle(bounds::convergence(&plan.shape))?;
@@ -176,9 +172,7 @@ impl Run {
             _ => operations::restore(&mut self.site, primary, backup)?,
         }
         // The operator has set the counters back.
-        let lost = self.acknowledged.lost;
-        self.acknowledged = Acknowledged::default();
-        (self.acknowledged.lost, self.acknowledged.strict) = (lost, plan.single);
+        self.acknowledged.forget();
         self.site.journal.borrow_mut().writes_paused = false;
         self.served.changed(&self.site, &self.faults);
         self.settle(bounds::convergence(&plan.shape))?;
@@ -208,7 +202,7 @@ impl Run {
             self.site.run(Span(next.saturating_sub(self.site.world.time())))?;
             self.served.check(&self.site)?;
             self.read_answers()?;
-            if self.faults.end_due(&mut self.site) {
+            if self.faults.end_due(self.site.world.time(), &mut self.site) {
                 self.served.changed(&self.site, &self.faults);
             }
             if self.site.world.time() >= end {
@@ -289,10 +283,7 @@ impl Run {
 
 /// Whether writes can resume while a killed primary is down.
 fn can_fail_over(shape: &DeploymentSpec) -> bool {
-    shape
-        .lossless
-        .as_ref()
-        .is_none_or(|spec| !spec.is_plain && shape.servers > spec.min_replicas + 1)
+    shape.lossless.iter().all(|spec| !spec.is_plain && shape.servers > spec.min_replicas + 1)
 }
 
 #[cfg(test)]
@@ -301,35 +292,35 @@ mod tests {
     use crate::server::PORT;
     use sim::local_client::{ClientQueue, LocalClient, request};
     use std::cell::RefCell;
-    use std::net::{Ipv4Addr, SocketAddr};
+    use std::net::Ipv4Addr;
     use std::rc::Rc;
 
     /// A settled group whose primary, server 0, has saved its data and exited.
     fn after_shutdown(seed: u64) -> Run {
         let mut plan = Plan::new(seed);
         (plan.shape.files, plan.shape.latency) = (true, Span::micros(200));
-        let mut story = Run::new(&plan);
-        story.settle(MEETING).expect("it settles");
-        story.site.shut_down(0, "SAVE").expect("it exits");
-        story
+        let mut run = Run::new(&plan);
+        run.settle(MEETING).expect("it settles");
+        run.site.shut_down(0, "SAVE").expect("it exits");
+        run
     }
 
     /// Restarts server 0, and returns what a client that retries a write there is answered.
     fn replies_after_restart(site: &mut Deployment, within: Span) -> Vec<String> {
         site.restart(0);
-        let desk = Rc::new(RefCell::new(ClientQueue::default()));
-        let (shared, to) = (Rc::clone(&desk), SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT));
+        let queue = Rc::new(RefCell::new(ClientQueue::default()));
+        let (shared, to) = (Rc::clone(&queue), (Ipv4Addr::LOCALHOST, PORT).into());
         let host = site.programs[0].host;
         let client =
-            site.world.start(host, move |_| Box::new(LocalClient::new(to, Rc::clone(&shared))));
+            site.world.start(host, move |_| Box::new(LocalClient::new(to, shared.clone())));
         for _ in 0..within.as_millis() {
-            if desk.borrow().outgoing.is_empty() {
-                desk.borrow_mut().outgoing.push_back(request("SET late 1"));
+            if queue.borrow().outgoing.is_empty() {
+                queue.borrow_mut().outgoing.push_back(request("SET late 1"));
                 site.world.wake(client);
             }
             site.world.run_for(Span::millis(1));
         }
-        desk.borrow().replies.iter().map(show).collect()
+        queue.borrow().replies.iter().map(show).collect()
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! server's data may be replaced, and then sends WAIT and reads the key in one transaction.
 
 use crate::client::{Client, Connection};
+use crate::counter_client::Journal;
 use machine::Span;
 use sim::local_client::show;
 use std::cell::RefCell;
@@ -14,20 +15,17 @@ use wire::value::Value;
 const RETRY: Span = Span::millis(40);
 const LONGEST_PAUSE: Span = Span::secs(3);
 
-/// The first violation.
-pub(super) type Violation = Rc<RefCell<Option<String>>>;
-
 #[derive(Clone)]
 pub(super) struct WaitClient {
     server: usize,
-    violation: Violation,
+    journal: Rc<RefCell<Journal>>,
     /// The value that the server has accepted, until WAIT confirms it or fails.
     written: Option<i64>,
 }
 
 impl WaitClient {
-    pub(super) fn new(server: usize, violation: &Violation) -> Self {
-        WaitClient { server, violation: Rc::clone(violation), written: None }
+    pub(super) fn new(server: usize, journal: &Rc<RefCell<Journal>>) -> Self {
+        WaitClient { server, journal: Rc::clone(journal), written: None }
     }
 
     fn send(&mut self, conn: &mut Connection<'_>) {
@@ -79,7 +77,7 @@ impl Client for WaitClient {
                 [Value::Integer(_), found] if show(found).parse().ok() != Some(written) => {
                     let (server, found) = (self.server, show(found));
                     let text = format!("server {server} confirmed {written} and has {found}");
-                    self.violation.borrow_mut().get_or_insert(text);
+                    self.journal.borrow_mut().violation.get_or_insert(text);
                 }
                 _ => self.written = None,
             },

@@ -13,18 +13,9 @@ const KEPT: usize = 200;
 /// What has been pending for so long is taken from its consumer.
 const IDLE_MS: u64 = 500;
 
-/// The kind of a stream client.
-#[derive(Clone, Copy)]
-pub(super) enum Kind {
-    Producer,
-    Reader,
-    /// Of this group.
-    Consumer(&'static str),
-}
-
 /// The request that is retried until it gets a reply. Consumer steps carry the group.
 #[derive(Clone, Copy)]
-enum Step {
+pub(super) enum Step {
     Add,
     Read,
     Create(&'static str),
@@ -45,16 +36,11 @@ pub(super) struct Role {
 
 impl Role {
     pub(super) fn new(
-        kind: Kind,
+        step: Step,
         key: String,
         number: usize,
         account: &Rc<RefCell<StreamRecord>>,
     ) -> Self {
-        let step = match kind {
-            Kind::Producer => Step::Add,
-            Kind::Reader => Step::Read,
-            Kind::Consumer(group) => Step::Create(group),
-        };
         Role { key, number, step, held: Vec::new(), account: Rc::clone(account) }
     }
 

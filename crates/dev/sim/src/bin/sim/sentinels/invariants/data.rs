@@ -6,8 +6,6 @@ use crate::sentinels::plan::FREQUENT_SAVES;
 use machine::Span;
 use sim::local_client::show;
 
-/// Whether servers that are killed may come back with an empty disk.
-pub(in crate::sentinels) const DISKS_ARE_LOST: bool = true;
 /// Written once, before anything goes wrong.
 pub(in crate::sentinels) const KEPT: &str = "kept";
 
@@ -35,10 +33,7 @@ pub(in crate::sentinels) fn write_marker_on(site: &mut Deployment, primary: usiz
 
 /// Checks that the primary still has the marker key.
 pub(in crate::sentinels) fn check_data_survives(site: &mut Deployment) -> Outcome<()> {
-    has_it(site, site.last_written_server().unwrap_or(0))
-}
-
-fn has_it(site: &mut Deployment, server: usize) -> Outcome<()> {
+    let server = site.last_written_server().unwrap_or(0);
     let value = show(&site.request(server, &format!("GET {KEPT}"))?);
     if value == "1" { Ok(()) } else { Err(format!("server {server} has lost its data: {value}")) }
 }

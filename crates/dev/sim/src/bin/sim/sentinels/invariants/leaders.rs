@@ -15,42 +15,9 @@ pub(in crate::sentinels) fn check_one_leader_per_epoch(
     let mut election = Election { majority: sentinels / 2 + 1, ..Election::default() };
     for line in lines {
         // `machine 7 Warning: +vote-for-leader ID 3`
-        let Some((machine, text)) = line.text.split_once(' ').and_then(|(_, rest)| {
-            let (machine, rest) = rest.split_once(' ')?;
-            Some((machine, rest.strip_prefix("Warning: ").unwrap_or(rest)))
-        }) else {
-            continue;
-        };
-        let log = election.logs.entry(machine.into()).or_default();
-        let words: Vec<&str> = text.split(' ').collect();
-        let number = |epoch: &str| epoch.parse().unwrap_or(0);
-        let heard = match words[..] {
-            ["restarts"] => {
-                *log = Log { id: log.id.clone(), ..Log::default() };
-                Ok(())
-            }
-            ["Sentinel", "ID", "is", id] => {
-                log.id = id.into();
-                Ok(())
-            }
-            ["+new-epoch", epoch] => {
-                log.epoch = number(epoch);
-                Ok(())
-            }
-            ["Executing", "user", "requested", ..] => {
-                log.is_asked = true;
-                Ok(())
-            }
-            ["+try-failover", ..] => {
-                log.tries = (log.epoch, std::mem::take(&mut log.is_asked));
-                Ok(())
-            }
-            ["+vote-for-leader", leader, epoch] => log.votes(leader, number(epoch)),
-            [voter, "voted", "for", leader, epoch] => election.counts(voter, leader, number(epoch)),
-            ["+elected-leader", ..] => election.leads(machine),
-            _ => Ok(()),
-        };
-        heard.map_err(|why| format!("at {:.3} s {why}", line.time as f64 / 1e9))?;
+        let [_, machine, text] = line.text.splitn(3, ' ').collect::<Vec<_>>()[..] else { continue };
+        let outcome = election.on_line(machine, text.strip_prefix("Warning: ").unwrap_or(text));
+        outcome.map_err(|why| format!("at {:.3} s {why}", line.time as f64 / 1e9))?;
     }
     Ok(())
 }
@@ -90,6 +57,23 @@ struct Election {
 }
 
 impl Election {
+    fn on_line(&mut self, machine: &str, text: &str) -> Outcome<()> {
+        let log = self.logs.entry(machine.into()).or_default();
+        let number = |epoch: &str| epoch.parse().unwrap_or(0);
+        match text.split(' ').collect::<Vec<_>>()[..] {
+            ["restarts"] => *log = Log { id: log.id.clone(), ..Log::default() },
+            ["Sentinel", "ID", "is", id] => log.id = id.into(),
+            ["+new-epoch", epoch] => log.epoch = number(epoch),
+            ["Executing", "user", "requested", ..] => log.is_asked = true,
+            ["+try-failover", ..] => log.tries = (log.epoch, std::mem::take(&mut log.is_asked)),
+            ["+vote-for-leader", leader, epoch] => log.votes(leader, number(epoch))?,
+            [voter, "voted", "for", leader, epoch] => self.counts(voter, leader, number(epoch))?,
+            ["+elected-leader", ..] => self.leads(machine)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
     fn counts(&mut self, voter: &str, leader: &str, epoch: u64) -> Outcome<()> {
         match self.votes.insert((epoch, voter.into()), leader.into()) {
             Some(other) if other != leader => {
