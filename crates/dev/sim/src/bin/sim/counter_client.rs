@@ -5,6 +5,7 @@
 //! occasionally.
 
 use crate::deployment::Outcome;
+use crate::invariants::Observation;
 use crate::server::{NodeView, PORT, ip, new_ip, server_at};
 use machine::{Action, ConnId, Event, Instant, Machine, Now, Out, Span, Token};
 use sim::SimRng;
@@ -56,21 +57,11 @@ pub(crate) struct Ack {
     pub(crate) at: u64,
 }
 
-/// A value that a client read from any client's counter.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct CounterRead {
-    pub(crate) client: usize,
-    pub(crate) tag: usize,
-    pub(crate) value: i64,
-    pub(crate) sent: u64,
-    pub(crate) at: u64,
-}
-
 /// The clients' requests and replies, for the invariant checkers.
 #[derive(Default)]
 pub(crate) struct Journal {
     pub(crate) acks: Vec<Ack>,
-    pub(crate) reads: Vec<CounterRead>,
+    pub(crate) reads: Vec<Observation>,
     /// Acknowledgements received through proxies; the server is unknown.
     pub(crate) proxy_acks: Vec<Ack>,
     /// The first violation reported by a client.
@@ -142,6 +133,7 @@ pub(crate) struct CounterClient {
     hops: u32,
     /// Counts connection attempts, to recognize stale results.
     calls: u64,
+    /// When the current request was sent.
     sent: u64,
     next: Instant,
 }
@@ -248,7 +240,8 @@ impl CounterClient {
             }
             (Request::Get { client, tag }, value) => {
                 let Some(value) = number(value) else { return self.fail(now) };
-                journal.borrow_mut().reads.push(CounterRead { client, tag, value, sent, at });
+                let read = Observation { counter: (client, tag), held: (value, value), sent, at };
+                journal.borrow_mut().reads.push(read);
                 self.go_on(now);
             }
             (Request::WaitAof(kept), Value::Array(disks)) => {

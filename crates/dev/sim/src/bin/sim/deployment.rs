@@ -7,12 +7,11 @@ use crate::lossless::{Directives, Lossless, Spec};
 use crate::partitions::separate;
 use crate::pubsub::PubSubRecord;
 use crate::resharder::Resharder;
-use crate::server::{NodeView, PORT, Settings, ip, new_ip};
+use crate::server::{self, NodeView, PORT, Settings, Shared, ip, new_ip};
 use crate::setup::{Console, client_host, draw_links};
 use crate::streams::StreamRecord;
 use cluster::{NodeId, Topology};
 use machine::{Address, Instant, Signal, Span};
-use node::LeaseKeeper;
 use sim::local_client::{encode, request, show};
 use sim::{HostId, World};
 use std::cell::{Cell, Ref, RefCell};
@@ -127,6 +126,7 @@ pub(crate) struct Deployment {
 }
 
 /// The schedule and result of the invariant checks.
+#[derive(Default)]
 struct Checks {
     /// Counts control plane messages that may change what a node serves.
     changes: Rc<Cell<u64>>,
@@ -134,7 +134,7 @@ struct Checks {
     /// The server whose reply [`Deployment::request`] waits for.
     asking: Option<usize>,
     next_watch: u64,
-    verdict: Outcome<()>,
+    violation: Option<String>,
 }
 
 /// An error describes the failure that ends the run.
@@ -150,9 +150,8 @@ impl Deployment {
         world.set_message_delay(1_000, shape.message_delay.0);
         let changes = Rc::new(Cell::new(0));
         let count = shape.founders();
-        let servers = (0..count + shape.joiners)
-            .map(|number| Server::new(&mut world, &shape, number, &changes));
-        let servers: Vec<Server> = servers.collect();
+        let start = |number| Server::new(&mut world, &shape, number, changes.clone());
+        let servers = (0..count + shape.joiners).map(start).collect();
         let clients = (0..shape.clients).map(|number| client_host(&mut world, number)).collect();
         let mut deployment = Deployment {
             servers,
@@ -164,13 +163,7 @@ impl Deployment {
             record: None,
             streams: Vec::new(),
             lossless: None,
-            checks: Checks {
-                changes,
-                checked_changes: 0,
-                asking: None,
-                next_watch: 0,
-                verdict: Ok(()),
-            },
+            checks: Checks { changes, ..Checks::default() },
             formed: 0,
             members: count,
             has_had_takeover: false,
@@ -308,29 +301,16 @@ impl Server {
         world: &mut World,
         shape: &DeploymentSpec,
         number: usize,
-        changes: &Rc<Cell<u64>>,
+        changes: Rc<Cell<u64>>,
     ) -> Self {
         let host = world.host(&format!("s{number}"), ip(number));
-        let share = shape.settings.standalone.then_some((number, shape.primaries));
-        let view = Rc::new(RefCell::new(NodeView::new(share)));
-        let node = world.next_address();
-        let bus = Address(node.0 + 1);
-        let keeper = (shape.lossless.is_some() || shape.settings.is_lossless())
-            .then_some(Address(node.0 + 2));
-        let (settings, observed, changes) =
-            (shape.settings.of_server(number), Rc::clone(&view), Rc::clone(changes));
+        let view = Rc::<RefCell<NodeView>>::default();
+        view.borrow_mut().share = shape.settings.standalone.then_some((number, shape.primaries));
         let directives = shape.lossless.as_ref().map(|spec| spec.directives(number));
         let directives = Rc::new(RefCell::new(directives.unwrap_or_default()));
-        let saved = Rc::clone(&directives);
-        world.start(host, move |seed| {
-            settings.node((seed, &saved.borrow()), bus, keeper, &observed, &changes)
-        });
-        let (settings, saved) = (shape.settings.of_server(number), Rc::clone(&directives));
-        world.start(host, move |seed| settings.bus((seed, &saved.borrow()), node));
-        world.group_as_process(&[node, bus]);
-        if keeper.is_some() {
-            world.start_companion(bus, |_| Box::new(LeaseKeeper::default()));
-        }
+        let shared = Shared { directives: directives.clone(), view: view.clone(), changes };
+        let has_keeper = shape.lossless.is_some() || shape.settings.is_lossless();
+        let [node, bus] = server::start(world, host, number, &shape.settings, has_keeper, shared);
         let [console, info_console] = [(); 2].map(|()| Console::start(world, host, PORT));
         let (health, occupant) = (Health::Running, None);
         Server { host, node, bus, view, health, console, info_console, directives, occupant }
@@ -383,10 +363,10 @@ impl Deployment {
     /// The next thing happens, if it is due before `end`. Once an invariant is broken, every step
     /// fails: a caller that tolerates a failed command cannot hide it.
     fn step(&mut self, end: u64) -> Outcome<()> {
-        if self.checks.verdict.is_ok() {
-            self.checks.verdict = self.checked_step(end);
+        if self.checks.violation.is_none() {
+            self.checks.violation = self.checked_step(end).err();
         }
-        self.checks.verdict.clone()
+        self.checks.violation.clone().map_or(Ok(()), Err)
     }
 
     fn checked_step(&mut self, end: u64) -> Outcome<()> {

@@ -1,12 +1,10 @@
 //! Another cluster node at the address of a dead server, as when a pod's address is reused.
 
 use crate::deployment::Deployment;
-use crate::lossless::Directives;
-use crate::server::ip;
+use crate::server::{self, Shared, ip};
 use machine::Address;
 use sim::HostId;
 use std::net::{IpAddr, Ipv4Addr};
-use std::rc::Rc;
 
 /// The node that has a server's address.
 pub(crate) struct Occupant {
@@ -28,15 +26,9 @@ impl Deployment {
         let host = world.host(&format!("x{number}"), ip(number));
         // The checks of lossless mode know only the servers' files, so it must not be a witness.
         world.fill_disk(host, self.lossless.is_some());
-        let node = world.next_address();
-        let (bus, directives) = (Address(node.0 + 1), Directives::default);
-        let [first, second] = [(); 2].map(|()| self.shape.settings.of_server(number));
-        world.start(host, move |seed| {
-            first.node((seed, &directives()), bus, None, &Rc::default(), &Rc::default())
-        });
-        world.start(host, move |seed| second.bus((seed, &directives()), node));
-        world.group_as_process(&[node, bus]);
-        server.occupant = Some(Occupant { host, machines: [node, bus] });
+        let machines =
+            server::start(world, host, number, &self.shape.settings, false, Shared::default());
+        server.occupant = Some(Occupant { host, machines });
     }
 
     /// Returns its address to a displaced server.

@@ -83,7 +83,7 @@ impl Lossless {
         if spec.from_start {
             history.borrow_mut().restart(0);
         }
-        for (number, process) in servers.processes().iter().take(servers.count()).enumerate() {
+        for (number, process) in servers.processes.iter().take(servers.count()).enumerate() {
             // The reader stays on its server's side of every partition.
             let remote = client_hosts[number % client_hosts.len()];
             let writer_host = if spec.remote_writers { remote } else { process.host };
@@ -117,7 +117,7 @@ impl Lossless {
         self.history.borrow_mut().suspend(discarded, now);
         self.unsteady = self.operator.check_steady(&self.servers, self.disturbed_at).err();
         if self.unsteady.is_none() && self.is_on() && !self.is_replacing_data {
-            self.operator.on_steady();
+            self.operator.is_enabled = true;
             self.history.borrow_mut().restart(now);
         }
         Ok(())
@@ -131,7 +131,7 @@ impl Lossless {
 
     /// Whether the operator wants the mode to be enabled.
     pub(crate) fn is_on(&self) -> bool {
-        self.operator.wants_mode()
+        self.operator.wants_mode
     }
 
     /// Something has happened that the last reports cannot show.
@@ -183,7 +183,7 @@ impl Lossless {
 
     /// Has the operator send LOSSLESS TAKEOVER to a server that was started from a backup.
     pub(crate) fn confirm_restore(&mut self, server: usize, now: u64) {
-        self.operator.confirm_restore(server, now + RESTORE_DELAY.0);
+        self.operator.restore = Some((server, now + RESTORE_DELAY.0));
         self.disturb(now);
     }
 
@@ -199,7 +199,7 @@ impl Lossless {
 
     /// A dead server has lost its disk. Some seeds spare `lossless-PORT.conf`.
     pub(crate) fn on_disk_lost(&self, world: &mut World, server: usize) {
-        let process = &self.servers.processes()[server];
+        let process = &self.servers.processes[server];
         if self.spec.loses_state_file {
             world.remove_file(process.host, &guarantee::state_file(process.address.port()));
         }
@@ -218,17 +218,19 @@ impl Lossless {
 
     /// Checks the history, and completes the outcome of the run. A violation in the history is the
     /// likely cause of any other failure.
-    pub(crate) fn finish(&self, outcome: Outcome<RunStats>) -> Outcome<RunStats> {
-        let history = self.history.borrow();
-        let lossless = LosslessStats {
-            checked: history.check()?,
-            operations: history.answered(),
-            failovers: self.servers.failovers,
-            timed: self.liveness.timed,
-            longest: self.liveness.longest,
-            needed_operator: u64::from(self.operator.was_needed),
+    pub(crate) fn finish(lossless: Option<Self>, outcome: Outcome<RunStats>) -> Outcome<RunStats> {
+        let Some(Lossless { history, servers, liveness, operator, unsteady, .. }) = lossless else {
+            return outcome;
         };
-        match (outcome, &self.unsteady) {
+        let lossless = LosslessStats {
+            checked: history.borrow().check()?,
+            operations: history.borrow().answered(),
+            failovers: servers.failovers,
+            timed: liveness.timed,
+            longest: liveness.longest,
+            needed_operator: u64::from(operator.was_needed),
+        };
+        match (outcome, unsteady) {
             (Err(why), Some(defect)) => Err(format!("{why} ({defect})")),
             (outcome, _) => Ok(RunStats { lossless, ..outcome? }),
         }

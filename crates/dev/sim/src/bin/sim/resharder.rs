@@ -3,7 +3,7 @@
 //! of [atomic migrations](crate::slot_jobs).
 
 use crate::counter_client::{TAGS, slot_of};
-use crate::deployment::{Deployment, Health, Outcome};
+use crate::deployment::{Deployment, Health, Outcome, Server};
 use crate::server::PORT;
 use crate::setup::Console;
 use crate::slot_jobs::{self, Method};
@@ -33,8 +33,6 @@ pub(crate) struct Resharder {
     next: u64,
     /// No new migration starts, and the tool no longer dies.
     closing: bool,
-    /// Slots that have reached their target.
-    pub(crate) moved: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -68,23 +66,6 @@ struct PendingRequest {
 }
 
 impl Resharder {
-    /// Creates the tool, with a local client on each server's host.
-    pub(crate) fn new(deployment: &mut Deployment, seed: u64, method: Method) -> Self {
-        let Deployment { servers, world, .. } = deployment;
-        let consoles = servers.iter().map(|server| Console::start(world, server.host, PORT));
-        Resharder {
-            rng: SimRng::new(seed),
-            method,
-            consoles: consoles.collect(),
-            current: None,
-            abandoned: Vec::new(),
-            question: None,
-            next: deployment.world.time(),
-            closing: false,
-            moved: 0,
-        }
-    }
-
     /// Returns the local client of a server, which dies with its host.
     pub(crate) fn console(&self, server: usize) -> &Console {
         &self.consoles[server]
@@ -252,7 +233,6 @@ impl Resharder {
 
     fn end(&mut self, d: &mut Deployment) {
         self.current = None;
-        self.moved += 1;
         self.next = d.world.time() + self.rng.between(1, REST.0);
     }
 }
@@ -312,7 +292,17 @@ impl Deployment {
         if method == Method::Atomic {
             self.write_constant_keys()?;
         }
-        self.resharder = Some(Resharder::new(self, seed, method));
+        let connect = |server: &Server| Console::start(&mut self.world, server.host, PORT);
+        self.resharder = Some(Resharder {
+            rng: SimRng::new(seed),
+            method,
+            consoles: self.servers.iter().map(connect).collect(),
+            current: None,
+            abandoned: Vec::new(),
+            question: None,
+            next: self.world.time(),
+            closing: false,
+        });
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use crate::invariants::{
     check_caches, check_message_delivery, every_slot_is_served, promotions_are_recorded,
     readers_are_served, replicas_are_equal, streams_are_equal,
 };
-use crate::lossless::{CALM, Change, FAILOVER_LIMIT, Lossless, LosslessStats};
+use crate::lossless::{CALM, Change, FAILOVER_LIMIT, Lossless, LosslessStats, Spec};
 use crate::operator::Operator;
 use crate::partitions::{Cut, between, change_latency, one_way, separate};
 use crate::plan::{Fault, FaultKind, Plan, Target};
@@ -53,8 +53,8 @@ impl RunStats {
 }
 
 /// A run in progress.
-pub(crate) struct Run {
-    pub(crate) deployment: Deployment,
+struct Run {
+    deployment: Deployment,
     /// The active faults.
     active_faults: Vec<ActiveFault>,
     operator: Operator,
@@ -75,22 +75,18 @@ const SLOWER: u64 = 20;
 /// How far the wall clock steps.
 const STEP: i64 = 20_000_000;
 
+/// Runs the plan and checks the invariants.
+pub(crate) fn run(plan: &Plan) -> (World, Outcome<RunStats>) {
+    let deployment = Deployment::new(plan.seed, plan.shape.clone());
+    let mut run = Run { deployment, active_faults: Vec::new(), operator: Operator::default() };
+    let outcome = run.run_faults(plan);
+    if outcome.is_err() {
+        run.deployment.note_final_views();
+    }
+    (run.deployment.world, Lossless::finish(run.deployment.lossless, outcome))
+}
+
 impl Run {
-    /// The deployment of a plan, not yet formed.
-    pub(crate) fn new(plan: &Plan) -> Self {
-        let deployment = Deployment::new(plan.seed, plan.shape.clone());
-        Run { deployment, active_faults: Vec::new(), operator: Operator::default() }
-    }
-
-    /// Runs the plan and checks the invariants.
-    pub(crate) fn execute(&mut self, plan: &Plan) -> Outcome<RunStats> {
-        let outcome = self.run_faults(plan);
-        if outcome.is_err() {
-            self.deployment.note_final_views();
-        }
-        self.deployment.finish(outcome)
-    }
-
     fn run_faults(&mut self, plan: &Plan) -> Outcome<RunStats> {
         self.deployment.invariants.acknowledged.strict = plan.single;
         self.deployment.form()?;
@@ -114,8 +110,10 @@ impl Run {
         for (number, fault) in plan.faults.iter().enumerate() {
             self.pass(fault.pause)?;
             let is_calm = self.active_faults.is_empty();
-            if let Some(lead) = self.deployment.change_before(number, is_calm)? {
-                self.pass(lead)?;
+            if let Some((change, lead)) = Spec::change_before(&plan.shape.lossless, number, is_calm)
+            {
+                self.deployment.change_lossless(change)?;
+                self.pass(*lead)?;
             }
             self.begin(fault)?;
             if plan.single {

@@ -8,7 +8,7 @@ use crate::options::{MODES, Mode, Options, Variant};
 use crate::outage;
 use crate::plan::Plan;
 use crate::pubsub::PubSubStats;
-use crate::run::{Run, RunStats};
+use crate::run::{self, RunStats};
 use crate::sentinels;
 use cluster::Mark;
 use sim::World;
@@ -125,31 +125,29 @@ fn run_seed(
     seed: u64,
     Variant { mode, lossless, mixed }: Variant,
 ) -> (String, World, Outcome<RunStats>) {
-    if matches!(mode, Mode::Deployments | Mode::Operator) {
-        return declared::run(seed, mode == Mode::Operator);
-    }
-    if mode == Mode::Outages {
-        let plan = outage::Plan::new(seed);
-        let plan = if lossless { plan.with_lossless() } else { plan };
-        let (world, outcome) = outage::run(&plan);
-        return (plan.to_string(), world, outcome);
-    }
-    if matches!(mode, Mode::Sentinels | Mode::Replication) {
-        let plan = sentinels::Plan::new(seed);
-        let plan = if mixed { plan.with_full_disks_and_waits() } else { plan };
-        let plan = if lossless { plan.with_lossless(mode == Mode::Replication) } else { plan };
-        let mut run = sentinels::Run::new(&plan);
-        let outcome = run.execute(&plan);
-        return (plan.to_string(), run.into_world(), outcome);
-    }
-    let (pubsub, proxies) = (mode == Mode::PubSub, mode == Mode::Proxies);
-    let plan = Plan { pubsub, proxies, streams: mode == Mode::Streams, ..Plan::new(seed) };
-    let plan = if mode == Mode::Migrations { Plan::of_migrations(seed) } else { plan };
-    let plan = if mixed { plan.with_mixed_settings() } else { plan };
-    let plan = if lossless { plan.with_lossless() } else { plan };
-    let mut run = Run::new(&plan);
-    let outcome = run.execute(&plan);
-    (plan.to_string(), run.deployment.world, outcome)
+    let (plan, (world, outcome)) = match mode {
+        Mode::Deployments | Mode::Operator => return declared::run(seed, mode == Mode::Operator),
+        Mode::Outages => {
+            let plan = outage::Plan::new(seed);
+            let plan = if lossless { plan.with_lossless() } else { plan };
+            (plan.to_string(), outage::run(&plan))
+        }
+        Mode::Sentinels | Mode::Replication => {
+            let plan = sentinels::Plan::new(seed);
+            let plan = if mixed { plan.with_full_disks_and_waits() } else { plan };
+            let plan = if lossless { plan.with_lossless(mode == Mode::Replication) } else { plan };
+            (plan.to_string(), sentinels::run(&plan))
+        }
+        _ => {
+            let (pubsub, proxies) = (mode == Mode::PubSub, mode == Mode::Proxies);
+            let plan = Plan { pubsub, proxies, streams: mode == Mode::Streams, ..Plan::new(seed) };
+            let plan = if mode == Mode::Migrations { Plan::of_migrations(seed) } else { plan };
+            let plan = if mixed { plan.with_mixed_settings() } else { plan };
+            let plan = if lossless { plan.with_lossless() } else { plan };
+            (plan.to_string(), run::run(&plan))
+        }
+    };
+    (plan, world, outcome)
 }
 
 fn lock(runner: &Mutex<Runner>) -> std::sync::MutexGuard<'_, Runner> {
@@ -215,8 +213,12 @@ impl Total {
              {}), all served after at most {} ms (seed {})",
             self.most_lost.1, self.longest_ms, self.slowest
         );
-        if self.tally.heard > 0 {
-            line.push_str(&format!(", {}", self.tally));
+        let PubSubStats { heard, redirected, invalidated } = self.tally;
+        if heard > 0 {
+            line.push_str(&format!(
+                ", {heard} messages heard, {redirected} subscribers sent to other owners, \
+                 {invalidated} cached values invalidated"
+            ));
         }
         if self.delivered > 0 {
             line.push_str(&format!(", {} entries delivered", self.delivered));
@@ -286,7 +288,7 @@ mod tests {
             all.add(&metrics.tally);
         }
         let PubSubStats { heard, redirected, invalidated } = all;
-        assert!(heard > 1000 && redirected > 5 && invalidated > 100, "little happened: {all}");
+        assert!(heard > 1000 && redirected > 5 && invalidated > 100, "little happened: {all:?}");
     }
 
     #[test]

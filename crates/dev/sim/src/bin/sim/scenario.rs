@@ -343,18 +343,9 @@ mod tests {
 
     /// The first line that differs.
     fn difference(kept: &str, now: &str) -> Option<String> {
-        if kept == now {
-            return None;
-        }
-        let (mut kept, mut now) = (kept.lines(), now.lines());
-        for number in 1.. {
-            let (was, is) = (kept.next(), now.next());
-            if was != is || was.is_none() {
-                let (was, is) = (was.unwrap_or("(the end)"), is.unwrap_or("(the end)"));
-                return Some(format!("line {number}\n  was: {was}\n  is:  {is}"));
-            }
-        }
-        None
+        let same = kept.lines().zip(now.lines()).take_while(|(was, is)| was == is).count();
+        let [was, is] = [kept, now].map(|text| text.lines().nth(same).unwrap_or("(the end)"));
+        (kept != now).then(|| format!("line {}\n  was: {was}\n  is:  {is}", same + 1))
     }
 
     #[test]

@@ -19,4 +19,4 @@ mod run;
 mod wait_client;
 
 pub(crate) use plan::Plan;
-pub(crate) use run::Run;
+pub(crate) use run::run;

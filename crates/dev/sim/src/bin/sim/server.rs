@@ -8,8 +8,9 @@ use cluster::NodeId;
 use cluster::message::ToNode;
 use cluster::topology::{Lease, Topology};
 use machine::{Address, ConnId, Event, Instant, Machine, Now, Out, Parsed, Parser};
-use node::Node;
 use node::config::{Admission, Aof, Config, Repl};
+use node::{LeaseKeeper, Node};
+use sim::{HostId, World};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -42,11 +43,6 @@ pub(crate) struct NodeView {
 }
 
 impl NodeView {
-    /// Creates the view of a server that has not started. `share` is set for standalone servers.
-    pub(crate) fn new(share: Option<(usize, usize)>) -> Self {
-        NodeView { share, ..NodeView::default() }
-    }
-
     /// Whether a write to `slot` would run at this time.
     pub(crate) fn writes(&self, slot: u16, at: u64) -> bool {
         let allowed = self.topology.as_ref().is_some_and(|topology| topology.ok)
@@ -153,20 +149,15 @@ impl Default for Tuning {
 }
 
 impl Settings {
-    /// The settings of one server, which have only its own overrides.
-    pub(crate) fn of_server(&self, number: usize) -> Settings {
-        let overrides = self.overrides.get(number).cloned().into_iter().collect();
-        Settings { overrides, ..self.clone() }
-    }
-
     /// Whether a scenario has given the servers the lossless directives.
     pub(crate) fn is_lossless(&self) -> bool {
         self.overrides.iter().flatten().any(|(name, _)| *name == "lossless")
     }
 
-    fn config(&self, lossless: &Directives) -> Config {
+    fn config(&self, server: usize, lossless: &Directives) -> Config {
         let mut config = self.plain_config();
-        for (name, value) in self.overrides.iter().flatten().cloned().chain(lossless.lines()) {
+        let overrides = self.overrides.get(server).into_iter().flatten().cloned();
+        for (name, value) in overrides.chain(lossless.lines()) {
             config.apply(name, &[&value]).expect("a valid directive");
         }
         config
@@ -199,36 +190,51 @@ impl Settings {
             ..Config::default()
         }
     }
+}
 
-    /// Builds a server's data plane, which mirrors control plane messages into `view`.
-    pub(crate) fn node(
-        &self,
-        (seed, lossless): (u64, &Directives),
-        control: Address,
-        keeper: Option<Address>,
-        view: &Rc<RefCell<NodeView>>,
-        changes: &Rc<Cell<u64>>,
-    ) -> Box<dyn Machine> {
-        let node = new_node(self.config(lossless), seed, control, None);
-        let node = keeper.into_iter().fold(node, Node::with_lease_keeper);
-        let (epoch, share) = (view.borrow().epoch, view.borrow().share);
-        let starts = view.borrow().starts + 1;
-        *view.borrow_mut() = NodeView { epoch, share, starts, ..NodeView::default() };
-        Box::new(ObservedNode { node, view: Rc::clone(view), changes: Rc::clone(changes) })
-    }
+/// What the process of a server shares with the simulation.
+#[derive(Clone, Default)]
+pub(crate) struct Shared {
+    /// The lossless directives with which it starts.
+    pub(crate) directives: Rc<RefCell<Directives>>,
+    pub(crate) view: Rc<RefCell<NodeView>>,
+    /// Counts the changes of all views.
+    pub(crate) changes: Rc<Cell<u64>>,
+}
 
-    /// The control plane of a server.
-    pub(crate) fn bus(
-        &self,
-        (seed, lossless): (u64, &Directives),
-        node: Address,
-    ) -> Box<dyn Machine> {
-        if self.standalone {
+/// Starts the data plane and the control plane of a server, and returns their addresses.
+pub(crate) fn start(
+    world: &mut World,
+    host: HostId,
+    number: usize,
+    settings: &Settings,
+    has_keeper: bool,
+    shared: Shared,
+) -> [Address; 2] {
+    let [node, bus, keeper] = [0, 1, 2].map(|offset| Address(world.next_address().0 + offset));
+    let (Shared { directives, view, changes }, settings) = (shared, settings.clone());
+    let is_standalone = settings.standalone;
+    let config = Rc::new(move || settings.config(number, &directives.borrow()));
+    let node_config = Rc::clone(&config);
+    world.start(host, move |seed| {
+        let node = new_node(node_config(), seed, bus, None);
+        let node = if has_keeper { node.with_lease_keeper(keeper) } else { node };
+        let NodeView { epoch, share, starts, .. } = view.take();
+        view.replace(NodeView { epoch, share, starts: starts + 1, ..NodeView::default() });
+        Box::new(ObservedNode { node, view: Rc::clone(&view), changes: Rc::clone(&changes) })
+    });
+    world.start(host, move |seed| {
+        if is_standalone {
             return Box::new(NoControlPlane);
         }
-        let config = node::config::cluster::control(&self.config(lossless));
+        let config = node::config::cluster::control(&config());
         Box::new(ObservedCluster::new(cluster::Setup { config, seed, node }))
+    });
+    world.group_as_process(&[node, bus]);
+    if has_keeper {
+        world.start_companion(bus, |_| Box::new(LeaseKeeper::default()));
     }
+    [node, bus]
 }
 
 /// A server's address. Only `--zones` has more than 250.

@@ -24,6 +24,11 @@ pub(crate) fn new_node(
     Node::new(node::Setup { config, secret, run_id, control, proxy })
 }
 
+/// The value of a field in a reply to INFO.
+pub(crate) fn info_field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
+    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+}
+
 /// Adds the host of a client.
 pub(crate) fn client_host(world: &mut World, number: usize) -> HostId {
     world.host(&format!("c{number}"), Ipv4Addr::new(10, 0, 1, number as u8 + 1).into())

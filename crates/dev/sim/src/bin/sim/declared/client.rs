@@ -60,6 +60,7 @@ pub(super) struct Pending {
     is_promised: bool,
 }
 
+/// A client of one port of its host, with the state that it shares with the simulation.
 #[derive(Clone)]
 pub(super) struct PodClient {
     pub(super) history: Rc<RefCell<History>>,

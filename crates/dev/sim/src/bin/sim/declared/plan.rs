@@ -60,12 +60,11 @@ impl Plan {
     pub(super) fn new(seed: u64) -> Self {
         let mut rng = SimRng::new(seed ^ 0x6465_706c_6f79);
         let shape = draw_shape(rng.one_in(4), &mut rng);
-        let persistence = rng.pick(&[
-            Persistence::None,
-            Persistence::AtShutdown,
-            Persistence::Always,
-            Persistence::Always,
-        ]);
+        let persistence = match rng.below(4) {
+            0 => Persistence::None,
+            1 => Persistence::AtShutdown,
+            _ => Persistence::Always,
+        };
         let mut events = vec![(Event::Found, rng.one_in(2))];
         for _ in 0..rng.between(1, 4) {
             let event = match rng.between(0, 7) {

@@ -60,6 +60,7 @@ impl Set {
 }
 
 /// A host with one server.
+#[derive(Default)]
 pub(super) struct Pod {
     pub(super) host: HostId,
     /// `None` while it has no address.
@@ -128,17 +129,9 @@ impl Site {
     pub(super) fn new(plan: &Plan) -> Self {
         let mut world = World::new(plan.seed);
         let mut set = |name, shape, count, most: u8| {
-            let pod = |number| Pod {
-                host: world
-                    .host(&format!("{name}-{number}"), Ipv4Addr::new(10, 9, most, number).into()),
-                ip: None,
-                process: None,
-                clients: Vec::new(),
-                directives: Rc::default(),
-                command: Rc::default(),
-                console: None,
-                is_given_up: Rc::default(),
-                node: Rc::default(),
+            let pod = |number| {
+                let ip = Ipv4Addr::new(10, 9, most, number).into();
+                Pod { host: world.host(&format!("{name}-{number}"), ip), ..Pod::default() }
             };
             let (pods, history) = ((0..most).map(pod).collect(), Rc::<RefCell<History>>::default());
             history.borrow_mut().restart(0);
@@ -250,9 +243,9 @@ impl Site {
         }
         let pod = &self.sets[set].pods[number];
         let Some(process) = pod.process else { return self.install(set, number) };
-        let machines = [process].into_iter().chain(pod.clients.iter().copied());
-        for machine in machines.filter(|machine| !self.world.is_alive(*machine)).collect::<Vec<_>>()
-        {
+        let mut machines = [&[process], &pod.clients[..]].concat();
+        machines.retain(|machine| !self.world.is_alive(*machine));
+        for machine in machines {
             self.world.restart(machine);
         }
     }

@@ -1,7 +1,7 @@
 //! Invariant: with `appendfsync always`, a value that any client has observed is visible to all
 //! later requests, even after a power failure.
 
-use crate::counter_client::{Ack, CounterRead};
+use crate::counter_client::Ack;
 use crate::deployment::Outcome;
 use std::collections::BTreeMap;
 
@@ -16,32 +16,29 @@ pub(crate) struct DurableReads {
 }
 
 /// A client learns of a counter's value.
-struct Observation {
-    counter: (usize, usize),
+#[derive(Clone, Copy)]
+pub(crate) struct Observation {
+    pub(crate) counter: (usize, usize),
     /// What the counter held before its request was carried out, and after that.
-    held: (i64, i64),
-    sent: u64,
-    at: u64,
+    pub(crate) held: (i64, i64),
+    pub(crate) sent: u64,
+    pub(crate) at: u64,
 }
 
 impl DurableReads {
     /// Checks the new entries of the journal.
-    pub(crate) fn check(&mut self, acks: &[Ack], looks: &[CounterRead]) -> Outcome<()> {
+    pub(crate) fn check(&mut self, acks: &[Ack], reads: &[Observation]) -> Outcome<()> {
         let answered = acks[self.read.0..].iter().map(|ack| Observation {
             counter: (ack.client, ack.tag),
             held: (ack.value - 1, ack.value),
             sent: ack.sent,
             at: ack.at,
         });
-        let read = looks[self.read.1..].iter().map(|look| Observation {
-            counter: (look.client, look.tag),
-            held: (look.value, look.value),
-            sent: look.sent,
-            at: look.at,
-        });
-        let mut sights: Vec<Observation> = answered.chain(read).collect();
+
+        let mut sights: Vec<Observation> =
+            answered.chain(reads[self.read.1..].iter().copied()).collect();
         sights.sort_by_key(|sight| sight.at);
-        self.read = (acks.len(), looks.len());
+        self.read = (acks.len(), reads.len());
         sights.into_iter().try_for_each(|sight| self.take(&sight))
     }
 
@@ -68,11 +65,12 @@ mod tests {
 
     #[test]
     fn a_read_must_see_at_least_what_earlier_completed_reads_saw() {
-        let look = |value, sent, at| CounterRead { client: 0, tag: 0, value, sent, at };
+        let read =
+            |value, sent, at| Observation { counter: (0, 0), held: (value, value), sent, at };
         let mut seen = DurableReads::default();
-        let mut looks = vec![look(5, 10, 20), look(4, 15, 30)];
-        assert_eq!(seen.check(&[], &looks), Ok(()));
-        looks.push(look(4, 21, 40));
-        assert!(seen.check(&[], &looks).is_err());
+        let mut reads = vec![read(5, 10, 20), read(4, 15, 30)];
+        assert_eq!(seen.check(&[], &reads), Ok(()));
+        reads.push(read(4, 21, 40));
+        assert!(seen.check(&[], &reads).is_err());
     }
 }

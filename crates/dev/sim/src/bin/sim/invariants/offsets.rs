@@ -1,6 +1,7 @@
 //! Invariant: within one process and replication ID, the replication offset never decreases.
 
 use crate::deployment::Outcome;
+use crate::setup::info_field;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The replication state that each server has reported in INFO.
@@ -26,9 +27,7 @@ struct InfoSample {
 impl Offsets {
     /// A server answered INFO.
     pub(crate) fn on_info(&mut self, server: usize, info: &str) -> Outcome<()> {
-        let lines: Vec<&str> = info.lines().collect();
-        let field =
-            |name: &str| lines.iter().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+        let field = |name| info_field(info, name);
         let (Some(process), Some(id), Some(offset)) =
             (field("run_id"), field("master_replid"), field("master_repl_offset"))
         else {

@@ -3,7 +3,6 @@
 use super::{Change, Layout, Lossless, Persistence, Process, witness_file};
 use crate::deployment::{Deployment, DeploymentSpec, Health, Outcome};
 use crate::invariants::Tags;
-use crate::run::RunStats;
 use crate::server::{PORT, ip};
 use machine::Span;
 use std::net::SocketAddr;
@@ -58,16 +57,6 @@ impl Deployment {
         self.wait("lossless mode is enabled", ENABLING, Deployment::is_healthy).map(|_| ())
     }
 
-    /// Makes the change that the plan has before this fault, if any, and returns its lead.
-    /// `is_calm`: no other fault is active.
-    pub(crate) fn change_before(&mut self, fault: usize, is_calm: bool) -> Outcome<Option<Span>> {
-        let change = self.shape.lossless.as_ref().and_then(|spec| spec.changes[fault].clone());
-        let is_possible = |(change, _): &(Change, Span)| is_calm || *change != Change::PowerFailure;
-        let Some((change, lead)) = change.filter(is_possible) else { return Ok(None) };
-        self.change_lossless(&change)?;
-        Ok(Some(lead))
-    }
-
     pub(crate) fn change_lossless(&mut self, change: &Change) -> Outcome<()> {
         let Some(lossless) = &mut self.lossless else { return Ok(()) };
         self.world.note(&format!("lossless change: {change:?}"));
@@ -98,14 +87,6 @@ impl Deployment {
     pub(crate) fn tags_at_risk(&self, primary: usize) -> Tags {
         let own = self.lossless.as_ref().map_or(0, |lossless| lossless.servers.tags(primary));
         if self.resharder.is_some() { Tags::MAX } else { own }
-    }
-
-    /// Completes the outcome of a run with the checks of lossless mode.
-    pub(crate) fn finish(&self, outcome: Outcome<RunStats>) -> Outcome<RunStats> {
-        match &self.lossless {
-            Some(lossless) => lossless.finish(outcome),
-            None => outcome,
-        }
     }
 
     /// Calls `f` with the time, if this is a lossless run.

@@ -97,7 +97,7 @@ fn read_witnesses(
     shard: &str,
 ) -> Outcome<BTreeMap<String, Option<Record>>> {
     let mut stored = BTreeMap::new();
-    for process in servers.processes() {
+    for process in &servers.processes {
         let Some(file) = world.file(process.host, &witness_file(process.address.port())) else {
             continue;
         };

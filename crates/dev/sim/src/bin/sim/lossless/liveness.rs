@@ -49,9 +49,9 @@ impl Liveness {
         let is_calm = self.is_calm(now);
         self.disturb(now);
         let Some(Some(report)) = servers.reports.get(primary) else { return };
-        let host = servers.processes()[primary].host;
+        let host = servers.processes[primary].host;
         let is_on_host = |address: &&str| {
-            let mut neighbours = servers.processes().iter().filter(|process| process.host == host);
+            let mut neighbours = servers.processes.iter().filter(|process| process.host == host);
             neighbours.any(|process| process.address.to_string() == *address)
         };
         let witnesses = || report.directives.witnesses.split(' ');
@@ -71,7 +71,7 @@ impl Liveness {
     pub(super) fn check(&mut self, servers: &Servers, now: u64) -> Outcome<()> {
         let Some(Awaited { primary, shard, since, lease }) = &self.awaited else { return Ok(()) };
         let has_write_lease = |server: usize| {
-            let view = servers.processes()[server].view.as_ref();
+            let view = servers.processes[server].view.as_ref();
             view.is_none_or(|view| view.borrow().lease.allows(Instant(now)))
         };
         let successor = servers.reporting().find(|(server, report)| {

@@ -25,13 +25,13 @@ const DISABLE: &[&str] = &["CONFIG", "SET", "lossless", "no"];
 #[derive(Default)]
 pub(super) struct Operator {
     spec: Spec,
-    wants_mode: bool,
+    pub(super) wants_mode: bool,
     /// Replaces the initial witnesses.
     witnesses: Option<String>,
     /// All servers have had the mode, so none may be a primary without it.
-    is_enabled: bool,
+    pub(super) is_enabled: bool,
     /// The server that was started from a backup, and when to send it LOSSLESS TAKEOVER.
-    restore: Option<(usize, u64)>,
+    pub(super) restore: Option<(usize, u64)>,
     /// The shards that have lost a majority of their witnesses.
     abandoned: BTreeSet<String>,
     /// When each server may be sent another command.
@@ -50,10 +50,6 @@ impl Operator {
         Operator { spec: spec.clone(), wants_mode: is_enabled, is_enabled, ..Operator::default() }
     }
 
-    pub(super) fn wants_mode(&self) -> bool {
-        self.wants_mode
-    }
-
     pub(super) fn want(&mut self, change: &Change) {
         match change {
             Change::Enable => self.wants_mode = true,
@@ -61,14 +57,6 @@ impl Operator {
             Change::Witnesses(list) => self.witnesses = Some(list.clone()),
             Change::LoseWitnessFiles(_) | Change::PowerFailure => {}
         }
-    }
-
-    pub(super) fn confirm_restore(&mut self, server: usize, at: u64) {
-        self.restore = Some((server, at));
-    }
-
-    pub(super) fn on_steady(&mut self) {
-        self.is_enabled = true;
     }
 
     /// Sends the commands that are due, and returns the counters whose writes they may discard.
@@ -233,7 +221,7 @@ impl Operator {
     /// Step 3 of "Witnesses lost". As in Redis, Sentinels promote no replica whose link has been
     /// down for long.
     fn promote_if_all_are_replicas(&mut self, world: &mut World, servers: &Servers) {
-        let is_in_cluster = servers.processes()[0].view.is_some();
+        let is_in_cluster = servers.processes[0].view.is_some();
         let is_orphan = |report: &Report| report.primary().is_some() && report.shard().is_none();
         if is_in_cluster || !servers.reporting().all(|(_, report)| is_orphan(report)) {
             self.roles_agreed_at = world.time();
@@ -297,7 +285,7 @@ impl Operator {
 
 /// Outside a cluster, enabling the mode on two primaries would found two shards.
 fn may_enable(servers: &Servers, server: usize, report: &Report) -> bool {
-    match (&servers.processes()[server].view, report.primary()) {
+    match (&servers.processes[server].view, report.primary()) {
         (Some(_), None) => true,
         (Some(_), Some(primary)) => servers.is_empty_primary(primary),
         (None, _) => only_primary(servers) == Some(server),

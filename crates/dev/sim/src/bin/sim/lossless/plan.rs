@@ -101,6 +101,16 @@ impl Spec {
         }
     }
 
+    /// The change that precedes a fault, and its lead. `is_calm`: no other fault is active.
+    pub(crate) fn change_before(
+        spec: &Option<Spec>,
+        fault: usize,
+        is_calm: bool,
+    ) -> Option<&(Change, Span)> {
+        let change = spec.as_ref()?.changes[fault].as_ref();
+        change.filter(|(change, _)| is_calm || *change != Change::PowerFailure)
+    }
+
     /// The directives with which a server first starts.
     pub(crate) fn directives(&self, server: usize) -> Directives {
         let on = self.from_start && !self.is_control;

@@ -2,6 +2,7 @@
 
 use crate::client::{Client, Connection};
 use crate::server::{PORT, server_at};
+use crate::setup::info_field;
 use machine::{Instant, Span};
 use sim::local_client::show;
 use std::cell::RefCell;
@@ -45,7 +46,7 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) fn field(&self, name: &str) -> Option<&str> {
-        self.info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+        info_field(&self.info, name)
     }
 
     pub(super) fn is_set(&self, name: &str) -> bool {

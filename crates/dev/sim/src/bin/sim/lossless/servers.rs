@@ -41,7 +41,7 @@ pub(super) struct Shard {
 
 #[derive(Default)]
 pub(super) struct Servers {
-    processes: Vec<Process>,
+    pub(super) processes: Vec<Process>,
     probes: Vec<(Address, Rc<RefCell<ProbeState>>)>,
     persistence: Persistence,
     /// Dead servers whose data files were removed or replaced.
@@ -74,10 +74,6 @@ impl Servers {
 
     pub(super) fn count(&self) -> usize {
         self.probes.len()
-    }
-
-    pub(super) fn processes(&self) -> &[Process] {
-        &self.processes
     }
 
     /// Takes the latest reports from the probes.
@@ -149,11 +145,10 @@ impl Servers {
     /// Decides whether the data has survived the end of a process.
     pub(super) fn before_restart(&mut self, world: &World, process: usize) {
         let Some((_, state)) = self.probes.get(process) else { return };
+        let machine = self.processes[process].machine;
         let was_saved = match self.persistence {
             Persistence::None => false,
-            Persistence::AtShutdown => {
-                world.exit_status(self.processes[process].machine) == Some(0)
-            }
+            Persistence::AtShutdown => world.exit_status(machine) == Some(0),
             Persistence::Always => true,
         };
         let mut state = state.borrow_mut();

@@ -23,7 +23,7 @@ fn an_asynchronous_cluster_is_not_linearizable() {
     assert!((1..=20).any(|seed| {
         let mut plan = plan::Plan::new(seed).with_lossless();
         as_control(&mut plan.shape.lossless);
-        !plan.to_string().contains(RESTORE) && is_caught(run::Run::new(&plan).execute(&plan))
+        !plan.to_string().contains(RESTORE) && is_caught(run::run(&plan).1)
     }));
 }
 
@@ -32,6 +32,6 @@ fn asynchronous_replication_with_sentinels_is_not_linearizable() {
     assert!((1..=20).any(|seed| {
         let mut plan = sentinels::Plan::new(seed).with_lossless(false);
         as_control(&mut plan.shape.lossless);
-        !plan.to_string().contains(RESTORE) && is_caught(sentinels::Run::new(&plan).execute(&plan))
+        !plan.to_string().contains(RESTORE) && is_caught(sentinels::run(&plan).1)
     }));
 }

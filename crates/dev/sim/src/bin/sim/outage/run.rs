@@ -5,7 +5,7 @@ use super::plan::{Kind, Outage, Plan};
 use crate::counter_client::{TAGS, key, slot_of};
 use crate::deployment::{Deployment, Outcome};
 use crate::invariants::{every_slot_is_served, files_are_closed, replicas_are_equal};
-use crate::lossless::Lossless;
+use crate::lossless::{Lossless, Spec};
 use crate::run::RunStats;
 use machine::Span;
 use sim::World;
@@ -25,8 +25,7 @@ const BOUND: Span = Span::secs(60);
 pub(crate) fn run(plan: &Plan) -> (World, Outcome<RunStats>) {
     let mut deployment = Deployment::new(plan.seed, plan.shape.clone());
     let outcome = run_outages(&mut deployment, plan);
-    let outcome = deployment.finish(outcome);
-    (deployment.world, outcome)
+    (deployment.world, Lossless::finish(deployment.lossless, outcome))
 }
 
 fn run_outages(d: &mut Deployment, plan: &Plan) -> Outcome<RunStats> {
@@ -36,8 +35,9 @@ fn run_outages(d: &mut Deployment, plan: &Plan) -> Outcome<RunStats> {
     let mut healing = Span(0);
     for (number, outage) in plan.outages.iter().enumerate() {
         d.run(outage.pause)?;
-        if let Some(lead) = d.change_before(number, true)? {
-            d.run(lead)?;
+        if let Some((change, lead)) = Spec::change_before(&plan.shape.lossless, number, true) {
+            d.change_lossless(change)?;
+            d.run(*lead)?;
         }
         d.world.note(&outage.to_string());
         let power = matches!(outage.kind, Kind::Power { .. } | Kind::Switch);

@@ -2,7 +2,6 @@
 
 use crate::counter_client::TAGS;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 /// A channel. Plain and shard channels share names on purpose: servers must not mix them up.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -85,17 +84,6 @@ impl PubSubStats {
         self.heard += other.heard;
         self.redirected += other.redirected;
         self.invalidated += other.invalidated;
-    }
-}
-
-impl fmt::Display for PubSubStats {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let PubSubStats { heard, redirected, invalidated } = self;
-        write!(
-            f,
-            "{heard} messages heard, {redirected} subscribers sent to other owners, {invalidated} \
-             cached values invalidated"
-        )
     }
 }
 

@@ -8,7 +8,7 @@ use crate::counter_client::Journal;
 use crate::deployment::{Health, Outcome};
 use crate::lossless::{Directives, Lossless};
 use crate::server::{PORT, ip};
-use crate::setup::{Console, client_host, draw_links};
+use crate::setup::{Console, client_host, draw_links, info_field};
 use machine::{Address, Machine, Span};
 use node::LeaseKeeper;
 use sim::local_client::{request, show};
@@ -42,8 +42,7 @@ pub(super) struct Program {
 impl Program {
     /// A line of its last INFO.
     pub(super) fn field(&self, name: &str) -> Option<&str> {
-        let mut lines = self.last_info.as_ref()?.1.lines();
-        lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+        info_field(&self.last_info.as_ref()?.1, name)
     }
 
     /// The primary that this Sentinel reports.

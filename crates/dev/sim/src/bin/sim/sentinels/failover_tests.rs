@@ -1,13 +1,14 @@
 //! Failovers under Sentinels that do not wait for the default `down-after-milliseconds`.
 
 use super::deployment::Deployment;
-use super::fixtures::{BOUND, SETTLING, fail, lossless_shape, partition, start, three_hosts};
+use super::fixtures::{self, BOUND, SETTLING, fail, lossless_shape, partition, start, three_hosts};
 use super::plan::DeploymentSpec;
 use super::programs;
 use crate::deployment::Health;
 use crate::server::{PORT, ip, server_at};
 use machine::{Signal, Span};
 use node::config::Aof;
+use sim::World;
 use sim::local_client::show;
 use wire::value::Value;
 
@@ -62,19 +63,14 @@ fn without_sentinels_no_replica_takes_over() {
 /// time until all have exited.
 fn terminate(site: &mut Deployment, programs: &[usize]) -> Span {
     site.request(0, "CONFIG SET shutdown-on-sigterm failover").unwrap();
-    let (since, processes) =
-        (site.world.time(), programs.iter().map(|program| site.programs[*program].process));
-    let processes: Vec<_> = processes.collect();
+    let (since, mut processes) = (site.world.time(), Vec::new());
     for program in programs {
         site.programs[*program].health = Health::Dead;
+        site.world.signal(site.programs[*program].process, Signal::Terminate);
+        processes.push(site.programs[*program].process);
     }
-    for process in &processes {
-        site.world.signal(*process, Signal::Terminate);
-    }
-    assert!(
-        site.world
-            .run_until(SETTLING, |world| !processes.iter().any(|process| world.is_alive(*process)))
-    );
+    let have_exited = |world: &World| !processes.iter().any(|process| world.is_alive(*process));
+    assert!(site.world.run_until(SETTLING, have_exited));
     Span(site.world.time() - since)
 }
 
@@ -171,9 +167,7 @@ fn a_stalled_disk_is_reported_on_a_primary_and_keeps_a_replica_from_taking_over(
     for fault in [lose_power, Deployment::kill] {
         let aof = Aof { on: true, fsync: "everysec".into(), ..Aof::default() };
         let mut shape = DeploymentSpec { aof, colocated: false, ..lossless_shape(1, false) };
-        let witnesses =
-            [3, 4, 5].map(|witness| programs::address(&shape, witness).to_string()).join(" ");
-        shape.lossless.as_mut().unwrap().witnesses = vec![witnesses; 3];
+        fixtures::use_sentinels_as_witnesses(&mut shape);
         let mut site = start(1, &shape);
         site.request(1, "CONFIG SET replica-priority 10").unwrap();
         for server in [1, 0] {

@@ -30,12 +30,15 @@ pub(super) fn lossless_shape(seed: u64, is_plain: bool) -> DeploymentSpec {
         latency: Span::micros(500),
         ..Plan::new(seed).with_lossless(is_plain).shape
     };
-    let witnesses =
-        [3, 4, 5].map(|witness| programs::address(&shape, witness).to_string()).join(" ");
+    use_sentinels_as_witnesses(&mut shape);
     let spec = shape.lossless.as_mut().unwrap();
-    (spec.witnesses, spec.leases_ms) = (vec![witnesses; 3], vec![0; 3]);
-    (spec.from_start, spec.min_replicas) = (true, 0);
+    (spec.from_start, spec.min_replicas, spec.leases_ms) = (true, 0, vec![0; 3]);
     shape
+}
+
+pub(super) fn use_sentinels_as_witnesses(shape: &mut DeploymentSpec) {
+    let witnesses = [3, 4, 5].map(|witness| programs::address(shape, witness).to_string());
+    shape.lossless.as_mut().unwrap().witnesses = vec![witnesses.join(" "); 3];
 }
 
 pub(super) fn start(seed: u64, shape: &DeploymentSpec) -> Deployment {

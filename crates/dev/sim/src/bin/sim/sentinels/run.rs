@@ -13,7 +13,7 @@ use crate::client;
 use crate::counter_client::key;
 use crate::deployment::Outcome;
 use crate::invariants::{Acknowledged, check_history};
-use crate::lossless::{CALM, Change, FAILOVER_LIMIT, Lossless};
+use crate::lossless::{CALM, Change, FAILOVER_LIMIT, Lossless, Spec};
 use crate::run::RunStats;
 use machine::Span;
 use sim::World;
@@ -28,7 +28,7 @@ const STEADY: Span = Span::secs(2);
 const FINDING: Span = Span::secs(10);
 
 /// A run in progress.
-pub(crate) struct Run {
+struct Run {
     site: Deployment,
     faults: Faults,
     served: Availability,
@@ -37,36 +37,30 @@ pub(crate) struct Run {
     read: usize,
 }
 
+/// Runs the plan and checks the invariants.
+pub(crate) fn run(plan: &Plan) -> (World, Outcome<RunStats>) {
+    let mut run = Run::new(plan);
+    for server in (0..plan.shape.servers).filter(|_| plan.waits) {
+        let client = WaitClient::new(server, &run.site.journal);
+        client::start(&mut run.site.world, run.site.clients[0], client);
+    }
+    let outcome = run.run_faults(plan);
+    let Deployment { world, journal, lossless, .. } = run.site;
+    // Whatever else went wrong may have come from one of these violations.
+    let leaders = check_one_leader_per_epoch(world.transcript(), plan.shape.sentinels);
+    let checked = journal.borrow().check().and(leaders);
+    (world, checked.and_then(|()| Lossless::finish(lossless, outcome)))
+}
+
 impl Run {
     /// Starts the plan's processes, which have not discovered each other yet.
-    pub(crate) fn new(plan: &Plan) -> Self {
+    fn new(plan: &Plan) -> Self {
         Run {
             site: Deployment::new(plan.seed, &plan.shape),
             faults: Faults::default(),
             served: Availability::default(),
             acknowledged: Acknowledged::default(),
             read: 0,
-        }
-    }
-
-    /// Returns the world, for its transcript.
-    pub(crate) fn into_world(self) -> World {
-        self.site.world
-    }
-
-    /// Runs the plan and checks the invariants.
-    pub(crate) fn execute(&mut self, plan: &Plan) -> Outcome<RunStats> {
-        for server in (0..plan.shape.servers).filter(|_| plan.waits) {
-            let client = WaitClient::new(server, &self.site.journal);
-            client::start(&mut self.site.world, self.site.clients[0], client);
-        }
-        let outcome = self.run_faults(plan);
-        self.site.journal.borrow().check()?;
-        // Whatever else went wrong may have come from that.
-        check_one_leader_per_epoch(self.site.world.transcript(), plan.shape.sentinels)?;
-        match &self.site.lossless {
-            Some(lossless) => lossless.finish(outcome),
-            None => outcome,
         }
     }
 
@@ -84,7 +78,14 @@ impl Run {
         self.acknowledged.strict = plan.single;
         for (number, fault) in plan.faults.iter().enumerate() {
             self.pass(fault.pause)?;
-            self.change_before(number, plan)?;
+            let is_calm = self.faults.is_idle();
+            if let Some((change, lead)) = Spec::change_before(&plan.shape.lossless, number, is_calm)
+            {
+                self.faults.orphaned |=
+                    matches!(change, Change::PowerFailure | Change::LoseWitnessFiles(_));
+                self.site.change_lossless(change)?;
+                self.pass(*lead)?;
+            }
             let is_operation = matches!(fault.kind, FaultKind::Flush { .. } | FaultKind::Restore);
             if is_operation && self.faults.is_idle() {
                 self.operate(fault, &backup, plan)?;
@@ -140,20 +141,6 @@ impl Run {
         self.faults.begin(&fault, &mut self.site);
         let is_over = |site: &Deployment| !site.lossless.iter().any(Lossless::awaits_failover);
         self.site.until(FAILOVER_LIMIT, is_over).map(drop)
-    }
-
-    /// Makes the change of lossless mode that the plan has before this fault, if any.
-    fn change_before(&mut self, fault: usize, plan: &Plan) -> Outcome<()> {
-        match plan.shape.lossless.as_ref().and_then(|spec| spec.changes[fault].as_ref()) {
-            Some((Change::PowerFailure, _)) if !self.faults.is_idle() => Ok(()),
-            Some((change, lead)) => {
-                let kills = matches!(change, Change::PowerFailure | Change::LoseWitnessFiles(_));
-                self.faults.orphaned |= kills;
-                self.site.change_lossless(change)?;
-                self.pass(*lead)
-            }
-            None => Ok(()),
-        }
     }
 
     /// Runs FLUSHALL or a restore once the group has settled, and checks that it holds.
@@ -264,10 +251,8 @@ impl Run {
         self.read_answers()?;
         let keys: Vec<String> = (0..CLIENTS).map(|client| key(client, 0)).collect();
         let words = format!("MGET {}", keys.join(" "));
-        let mut values = Vec::new();
-        for server in 0..self.site.shape.servers {
-            values.push(self.site.request(server, &words)?);
-        }
+        let replies = (0..self.site.shape.servers).map(|server| self.site.request(server, &words));
+        let values = replies.collect::<Outcome<Vec<Value>>>()?;
         if values.iter().any(|other| *other != values[0]) {
             return Err(format!("the servers have other data each: {values:?}"));
         }
