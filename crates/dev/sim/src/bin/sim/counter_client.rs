@@ -166,34 +166,26 @@ impl CounterClient {
         }
         let reads = self.workload.reads;
         let look = reads > 0 && self.rng.one_in(3);
-        match self.owners.get(usize::from(slot_of(tag))).copied().flatten() {
-            Some(server) if look => {
-                let client = self.rng.below(reads);
-                self.ask(now, server, Request::Get { client, tag }, out);
-            }
-            Some(server) => self.ask(now, server, Request::Incr { tag, asking: false }, out),
-            None => {
-                let server = self.rng.below(self.workload.views.len());
-                self.ask(now, server, Request::Slots, out);
-            }
-        }
+        let (server, what) = match self.owners.get(usize::from(slot_of(tag))).copied().flatten() {
+            Some(server) if look => (server, Request::Get { client: self.rng.below(reads), tag }),
+            Some(server) => (server, Request::Incr { tag, asking: false }),
+            None => (self.rng.below(self.workload.views.len()), Request::Slots),
+        };
+        self.ask(now, server, what, out);
     }
 
     fn ask(&mut self, now: Now, server: usize, what: Request, out: &mut Out) {
         self.target = server;
         self.next = now.mono
             + if let Request::WaitAof(_) = what { WAITAOF_TIMEOUTS.1 } else { REPLY_TIMEOUT };
-        match self.conns.get(&server).copied() {
-            Some(conn) => self.send(now, conn, what, out),
-            None => {
-                self.calls += 1;
-                self.state = State::Calling(what);
-                let moved = self.workload.journal.borrow().moved.contains(&server);
-                let ip = if moved { new_ip(server) } else { ip(server) };
-                let to = SocketAddr::new(ip, PORT);
-                out.act(Action::Connect { token: Token(self.calls), to, from: None });
-            }
+        if let Some(conn) = self.conns.get(&server).copied() {
+            return self.send(now, conn, what, out);
         }
+        self.calls += 1;
+        self.state = State::Calling(what);
+        let moved = self.workload.journal.borrow().moved.contains(&server);
+        let to = SocketAddr::new(if moved { new_ip(server) } else { ip(server) }, PORT);
+        out.act(Action::Connect { token: Token(self.calls), to, from: None });
     }
 
     fn send(&mut self, now: Now, conn: ConnId, what: Request, out: &mut Out) {
@@ -299,17 +291,14 @@ impl CounterClient {
     }
 
     fn wake(&mut self, now: Now, out: &mut Out) {
-        match self.state {
-            State::Rest => self.begin(now, out),
-            State::Calling(_) => self.fail(now),
-            State::Waiting(_) => {
-                // A late answer must not be taken for that of the next request.
-                if let Some(conn) = self.conns.remove(&self.target) {
-                    out.close(conn);
-                }
-                self.fail(now);
-            }
+        if let State::Rest = self.state {
+            return self.begin(now, out);
         }
+        // A late answer must not be taken for that of the next request.
+        if let Some(conn) = self.conns.remove(&self.target) {
+            out.close(conn);
+        }
+        self.fail(now);
     }
 }
 

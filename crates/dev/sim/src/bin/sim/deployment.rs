@@ -405,9 +405,9 @@ impl Deployment {
             let record = &mut record.borrow_mut();
             self.invariants.check_pushes(self.world.time(), &self.servers, record)?;
         }
-        if let Some(mut mover) = self.resharder.take() {
-            mover.poll(self);
-            self.resharder = Some(mover);
+        if let Some(mut resharder) = self.resharder.take() {
+            resharder.poll(self);
+            self.resharder = Some(resharder);
         }
         Ok(())
     }

@@ -107,8 +107,7 @@ struct ProxyClient {
 impl ProxyClient {
     fn ask(&mut self, conn: &mut Connection<'_>) {
         if self.journal.borrow().writes_paused {
-            conn.wake_in(PAUSE);
-            return;
+            return conn.wake_in(PAUSE);
         }
         for _ in 0..conn.rng.between(1, MAX_PIPELINE + 1) {
             let tag = conn.rng.below(TAGS);

@@ -34,23 +34,21 @@ impl Deployment {
     pub(crate) fn start_pubsub_clients(&mut self, seed: u64) {
         let record: Rc<RefCell<PubSubRecord>> = Rc::default();
         let mut rng = SimRng::new(seed ^ 0x6c69_7374_656e);
-        let (servers, counters) = (self.servers.len(), self.clients.len());
-        for home in 0..servers {
-            let channels = (0..PLAIN_CHANNELS).map(|tag| Channel { sharded: false, tag }).collect();
-            let client =
-                Subscriber::new(home, Some(home), channels, servers, rng.one_in(2), &record);
-            self.start_client(home, client, rng.next_u64());
-        }
-        for number in servers..servers + SHARD_SUBSCRIBERS {
-            let channels = vec![Channel { sharded: true, tag: rng.below(TAGS) }];
-            let client = Subscriber::new(number, None, channels, servers, rng.one_in(2), &record);
+        let servers = self.servers.len();
+        for number in 0..servers + SHARD_SUBSCRIBERS {
+            let channels = if number < servers {
+                (0..PLAIN_CHANNELS).map(|tag| Channel { sharded: false, tag }).collect()
+            } else {
+                vec![Channel { sharded: true, tag: rng.below(TAGS) }]
+            };
+            let client = Subscriber::new(number, channels, servers, rng.one_in(2), &record);
             self.start_client(number, client, rng.next_u64());
         }
         for number in 0..PUBLISHERS {
             self.start_client(number, Publisher::new(servers, &record), rng.next_u64());
         }
         for number in 0..CACHING_CLIENTS {
-            let client = CachingClient::new(number, servers, counters, &record);
+            let client = CachingClient::new(number, self, &record);
             self.start_client(number, client, rng.next_u64());
         }
         self.record = Some(record);

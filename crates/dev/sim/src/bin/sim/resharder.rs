@@ -308,8 +308,8 @@ impl Deployment {
 
     /// Finishes all open migrations.
     pub(crate) fn finish_resharding(&mut self) -> Outcome<()> {
-        let Some(mover) = &mut self.resharder else { return Ok(()) };
-        mover.closing = true;
+        let Some(resharder) = &mut self.resharder else { return Ok(()) };
+        resharder.closing = true;
         let idle = |d: &Deployment| d.resharder.as_ref().is_none_or(Resharder::is_done);
         let done = |d: &Deployment| idle(d) && left_open(d).is_none();
         self.wait("all moves are finished", BOUND, done)?;

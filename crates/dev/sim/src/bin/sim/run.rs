@@ -241,7 +241,10 @@ impl Run {
                 let words = if force { "CLUSTER FAILOVER FORCE" } else { "CLUSTER FAILOVER" };
                 send_to_replica(d, server, words);
             }
-            FaultKind::Takeover => take_over(d, server),
+            FaultKind::Takeover => {
+                d.has_had_takeover = true;
+                send_to_replica(d, server, "CLUSTER FAILOVER TAKEOVER");
+            }
             FaultKind::Restart => {
                 d.terminate(server)?;
                 d.kill(server);
@@ -298,11 +301,8 @@ impl Run {
             FaultKind::FullDisk | FaultKind::RestartOnFullDisk => d.world.fill_disk(host, false),
             FaultKind::Partition { .. } | FaultKind::HalfOpen { .. } => self.heal(&active.cuts),
             FaultKind::Slow => change_latency(&mut d.world, host, &hosts, |nanos| nanos / SLOWER),
-            FaultKind::Reset
-            | FaultKind::Clock { .. }
-            | FaultKind::ManualFailover { .. }
-            | FaultKind::SetTimeout { .. }
-            | FaultKind::Takeover => {}
+            FaultKind::Reset | FaultKind::Clock { .. } | FaultKind::SetTimeout { .. } => {}
+            FaultKind::ManualFailover { .. } | FaultKind::Takeover => {}
             FaultKind::Flush { .. } | FaultKind::Restore => {}
         }
     }
@@ -368,9 +368,4 @@ fn send_to_replica(d: &mut Deployment, primary: usize, command: &str) {
     if let Some(replica) = d.replicas(primary).first().copied() {
         d.send(replica, command);
     }
-}
-
-fn take_over(d: &mut Deployment, primary: usize) {
-    d.has_had_takeover = true;
-    send_to_replica(d, primary, "CLUSTER FAILOVER TAKEOVER");
 }

@@ -154,10 +154,9 @@ impl Settings {
         self.overrides.iter().flatten().any(|(name, _)| *name == "lossless")
     }
 
-    fn config(&self, server: usize, lossless: &Directives) -> Config {
+    fn config(&self, overrides: &[(&'static str, String)], lossless: &Directives) -> Config {
         let mut config = self.plain_config();
-        let overrides = self.overrides.get(server).into_iter().flatten().cloned();
-        for (name, value) in overrides.chain(lossless.lines()) {
+        for (name, value) in overrides.iter().cloned().chain(lossless.lines()) {
             config.apply(name, &[&value]).expect("a valid directive");
         }
         config
@@ -212,9 +211,11 @@ pub(crate) fn start(
     shared: Shared,
 ) -> [Address; 2] {
     let [node, bus, keeper] = [0, 1, 2].map(|offset| Address(world.next_address().0 + offset));
-    let (Shared { directives, view, changes }, settings) = (shared, settings.clone());
+    let Shared { directives, view, changes } = shared;
+    let own = settings.overrides.get(number).cloned().unwrap_or_default();
     let is_standalone = settings.standalone;
-    let config = Rc::new(move || settings.config(number, &directives.borrow()));
+    let settings = Settings { overrides: Vec::new(), ..settings.clone() };
+    let config = Rc::new(move || settings.config(&own, &directives.borrow()));
     let node_config = Rc::clone(&config);
     world.start(host, move |seed| {
         let node = new_node(node_config(), seed, bus, None);

@@ -48,14 +48,14 @@ impl Deployment {
     pub(crate) fn start_stream_clients(&mut self, seed: u64) {
         let mut rng = SimRng::new(seed ^ 0x7374_7265_616d);
         for stream in 0..STREAMS {
-            let account: Rc<RefCell<StreamRecord>> = Rc::default();
-            account.borrow_mut().deliveries.strict = self.invariants.acknowledged.strict;
+            let record: Rc<RefCell<StreamRecord>> = Rc::default();
+            record.borrow_mut().deliveries.strict = self.invariants.acknowledged.strict;
             for (number, step) in CLIENTS.into_iter().enumerate() {
-                let role = Role::new(step, key(stream), number, &account);
+                let role = Role::new(step, stream, number, Rc::clone(&record));
                 let client = StreamClient::new(role, self.servers.len(), &self.journal);
                 self.start_client(stream + number, client, rng.next_u64());
             }
-            self.streams.push(account);
+            self.streams.push(record);
         }
     }
 

@@ -7,18 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Each subscriber's confirmed subscriptions.
 #[derive(Default)]
 pub(crate) struct Channels {
-    /// By subscriber: its connection, and the channels.
-    held: BTreeMap<usize, (u64, BTreeSet<Channel>)>,
+    /// By subscriber and connection.
+    held: BTreeMap<(usize, u64), BTreeSet<Channel>>,
 }
 
 impl Channels {
     /// Checks one push message.
     pub(crate) fn on_push(&mut self, push: &ReceivedPush, record: &PubSubRecord) -> Outcome<()> {
         let (conn, channel) = (push.conn, push.channel);
-        let (connection, held) = self.held.entry(conn.subscriber).or_default();
-        if std::mem::replace(connection, conn.connection) != conn.connection {
-            held.clear();
-        }
+        let held = self.held.entry((conn.subscriber, conn.connection)).or_default();
         match &push.what {
             PushKind::Subscribed => _ = held.insert(channel),
             PushKind::Unsubscribed => _ = held.remove(&channel),
@@ -48,8 +45,8 @@ mod tests {
     fn a_subscriber_receives_only_messages_published_to_its_channels() {
         let [plain, shard] = [false, true].map(|sharded| Channel { sharded, tag: 0 });
         let (mut record, mut channels) = (PubSubRecord::default(), Channels::default());
-        let voice = record.add_publisher();
-        let text = record.record_publish(voice, plain, 0);
+        let publisher = record.add_publisher();
+        let text = record.record_publish(publisher, plain, 0);
         let conn = SubscriberConn { subscriber: 0, connection: 1, server: 0 };
         let mut hear =
             |channel, what| channels.on_push(&ReceivedPush { conn, at: 0, channel, what }, &record);

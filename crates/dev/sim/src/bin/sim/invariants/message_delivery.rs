@@ -23,10 +23,10 @@ pub(crate) fn check_message_delivery(deployment: &mut Deployment) -> Outcome<()>
         return Err(format!("subscribers {unsettled:?} have not subscribed"));
     }
     for server in 0..deployment.servers.len() {
-        let voice = record.borrow_mut().add_publisher();
+        let publisher = record.borrow_mut().add_publisher();
         for channel in channels(deployment, server) {
             let mut record = record.borrow_mut();
-            let text = record.record_publish(voice, channel, deployment.world.time());
+            let text = record.record_publish(publisher, channel, deployment.world.time());
             let held = record.subscriptions.iter().filter(|(_, held)| held.contains(&channel));
             let awaited: Vec<_> = held.map(|(subscriber, _)| (*subscriber, text.clone())).collect();
             record.awaited.extend(awaited);

@@ -54,10 +54,9 @@ impl Deliveries {
     /// Checks a NOGROUP reply to a consumer that had created its group.
     pub(crate) fn missed(&self, group: &str) -> Outcome<()> {
         if self.strict {
-            Err(format!("NOGROUP, though nobody has removed '{group}'"))
-        } else {
-            Ok(())
+            return Err(format!("NOGROUP, though nobody has removed '{group}'"));
         }
+        Ok(())
     }
 
     /// Checks that the reader has received every acknowledged entry.

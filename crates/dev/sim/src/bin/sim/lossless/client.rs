@@ -115,8 +115,7 @@ impl HistoryClient {
             None => (0..UNSHARDED_TAGS).collect(),
         };
         if tags.is_empty() {
-            conn.wake_in(PAUSE);
-            return;
+            return conn.wake_in(PAUSE);
         }
         if self.view.is_none() {
             self.send("ROLE", Request::Role, conn);

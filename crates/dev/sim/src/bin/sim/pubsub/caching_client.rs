@@ -3,6 +3,7 @@
 use super::record::PubSubRecord;
 use crate::client::{Client, Connection};
 use crate::counter_client::{TAGS, key, parse_redirect};
+use crate::deployment::Deployment;
 use machine::Span;
 use sim::local_client::show;
 use std::cell::RefCell;
@@ -27,12 +28,8 @@ pub(super) struct CachingClient {
 }
 
 impl CachingClient {
-    pub(super) fn new(
-        number: usize,
-        servers: usize,
-        counter_clients: usize,
-        record: &Rc<RefCell<PubSubRecord>>,
-    ) -> Self {
+    pub(super) fn new(number: usize, d: &Deployment, record: &Rc<RefCell<PubSubRecord>>) -> Self {
+        let (servers, counter_clients) = (d.servers.len(), d.clients.len());
         let record = Rc::clone(record);
         CachingClient { number, servers, counter_clients, record, ..Self::default() }
     }

@@ -114,15 +114,15 @@ impl PubSubRecord {
     }
 
     /// Records a message and returns its unique payload.
-    pub(crate) fn record_publish(&mut self, voice: usize, channel: Channel, at: u64) -> String {
-        self.published[voice].push(Published { channel, at });
-        format!("{voice}.{}", self.published[voice].len() - 1)
+    pub(crate) fn record_publish(&mut self, publisher: usize, channel: Channel, at: u64) -> String {
+        self.published[publisher].push(Published { channel, at });
+        format!("{publisher}.{}", self.published[publisher].len() - 1)
     }
 
     /// Looks up a payload's publisher connection and sequence number, if it was published.
     pub(crate) fn find(&self, text: &str) -> Option<(usize, usize, Published)> {
-        let (voice, number) = text.split_once('.')?;
-        let (voice, number) = (voice.parse().ok()?, number.parse().ok()?);
-        Some((voice, number, *self.published.get::<usize>(voice)?.get::<usize>(number)?))
+        let (publisher, number) = text.split_once('.')?;
+        let (publisher, number) = (publisher.parse().ok()?, number.parse().ok()?);
+        Some((publisher, number, *self.published.get::<usize>(publisher)?.get::<usize>(number)?))
     }
 }

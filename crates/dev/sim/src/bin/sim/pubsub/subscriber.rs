@@ -15,9 +15,8 @@ const REST: Span = Span::millis(300);
 /// A client that subscribes and records every push message.
 #[derive(Default)]
 pub(super) struct Subscriber {
+    /// A subscriber with the number of a server stays with that server.
     number: usize,
-    /// The server it stays with.
-    home: Option<usize>,
     /// The target of the last redirect.
     redirect: Option<usize>,
     channels: Vec<Channel>,
@@ -32,7 +31,6 @@ pub(super) struct Subscriber {
 impl Subscriber {
     pub(super) fn new(
         number: usize,
-        home: Option<usize>,
         channels: Vec<Channel>,
         servers: usize,
         resp3: bool,
@@ -40,7 +38,7 @@ impl Subscriber {
     ) -> Self {
         record.borrow_mut().unsettled.insert(number);
         let record = Rc::clone(record);
-        Subscriber { number, home, channels, servers, resp3, record, ..Self::default() }
+        Subscriber { number, channels, servers, resp3, record, ..Self::default() }
     }
 
     /// Subscribes to a missing channel. Otherwise sends PING, or rarely unsubscribes or
@@ -123,8 +121,8 @@ impl Client for Subscriber {
         }
         if conn.is_down() {
             let drawn = conn.rng.below(self.servers);
-            let server = self.home.or(self.redirect.take()).unwrap_or(drawn);
-            return conn.connect(server);
+            let home = (self.number < self.servers).then_some(self.number);
+            return conn.connect(home.or(self.redirect.take()).unwrap_or(drawn));
         }
         if !conn.is_busy() {
             self.send_next(conn);

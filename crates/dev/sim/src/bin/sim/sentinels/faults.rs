@@ -160,11 +160,8 @@ impl Faults {
                 let hosts = site.hosts();
                 change_latency(&mut site.world, active.host, &hosts, |time| time / SLOWER);
             }
-            FaultKind::Partition { .. }
-            | FaultKind::HalfOpen { .. }
-            | FaultKind::Reset
-            | FaultKind::Failover => {}
-            FaultKind::Flush { .. } | FaultKind::Restore => {}
+            FaultKind::Partition { .. } | FaultKind::HalfOpen { .. } | FaultKind::Reset => {}
+            FaultKind::Failover | FaultKind::Flush { .. } | FaultKind::Restore => {}
         }
     }
 }

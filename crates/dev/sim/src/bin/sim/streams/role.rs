@@ -1,6 +1,6 @@
 //! The request sequence of a stream producer, reader or consumer, and the checks on its replies.
 
-use super::{Id, StreamRecord, id, ids, items};
+use super::{Id, StreamRecord, id, ids, items, key};
 use crate::deployment::Outcome;
 use sim::SimRng;
 use sim::local_client::show;
@@ -31,17 +31,17 @@ pub(super) struct Role {
     step: Step,
     /// What a consumer got last.
     held: Vec<Id>,
-    account: Rc<RefCell<StreamRecord>>,
+    record: Rc<RefCell<StreamRecord>>,
 }
 
 impl Role {
     pub(super) fn new(
         step: Step,
-        key: String,
+        stream: usize,
         number: usize,
-        account: &Rc<RefCell<StreamRecord>>,
+        record: Rc<RefCell<StreamRecord>>,
     ) -> Self {
-        Role { key, number, step, held: Vec::new(), account: Rc::clone(account) }
+        Role { key: key(stream), number, step, held: Vec::new(), record }
     }
 
     pub(super) fn produces(&self) -> bool {
@@ -56,17 +56,17 @@ impl Role {
     /// Tells the checkers where it is blocked.
     pub(super) fn blocked_at(&self, server: Option<usize>) {
         if !self.produces() {
-            self.account.borrow_mut().blocked.insert(self.number, server);
+            self.record.borrow_mut().blocked.insert(self.number, server);
         }
     }
 
     pub(super) fn request(&self) -> String {
         let Role { key, number, .. } = self;
-        let account = self.account.borrow();
+        let record = self.record.borrow();
         match self.step {
-            Step::Add => format!("XADD {key} MAXLEN ~ {KEPT} * n {}", account.deliveries.count),
+            Step::Add => format!("XADD {key} MAXLEN ~ {KEPT} * n {}", record.deliveries.count),
             Step::Read => {
-                format!("XREAD COUNT 20 BLOCK 0 STREAMS {key} {}", account.deliveries.last_read())
+                format!("XREAD COUNT 20 BLOCK 0 STREAMS {key} {}", record.deliveries.last_read())
             }
             Step::Create(group) => format!("XGROUP CREATE {key} {group} 0 MKSTREAM"),
             Step::Take(group) => {
@@ -84,7 +84,7 @@ impl Role {
         if matches!(reply, Value::Error(_)) {
             return self.refused(&show(reply));
         }
-        let deliveries = &mut self.account.borrow_mut().deliveries;
+        let deliveries = &mut self.record.borrow_mut().deliveries;
         let read = || ids(&items(&items(reply)[0])[1]);
         match self.step {
             Step::Add => deliveries.added(id(reply)),
@@ -110,7 +110,7 @@ impl Role {
         match (text.split(' ').next().unwrap_or_default(), self.step) {
             ("-BUSYGROUP", Step::Create(group)) => self.step = Step::Take(group),
             ("-NOGROUP", Step::Take(group) | Step::Claim(group)) => {
-                self.account.borrow().deliveries.missed(group)?;
+                self.record.borrow().deliveries.missed(group)?;
                 self.step = Step::Create(group);
             }
             _ => return Err(format!("it is answered {text}")),

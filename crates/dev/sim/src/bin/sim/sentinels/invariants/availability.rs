@@ -35,14 +35,13 @@ impl Availability {
         let mut recent =
             journal.acks.iter().rev().take_while(|ack| ack.at + WRITE_TIMEOUT.0 >= now);
         if recent.any(|ack| ack.client == 0) {
-            Ok(())
-        } else {
-            Err(format!(
-                "a majority of Sentinels and a good replica have reached each other for {} ms, and \
-                 no primary takes writes",
-                bound.as_millis()
-            ))
+            return Ok(());
         }
+        Err(format!(
+            "a majority of Sentinels and a good replica have reached each other for {} ms, and no \
+             primary takes writes",
+            bound.as_millis()
+        ))
     }
 }
 
