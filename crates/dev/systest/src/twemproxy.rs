@@ -1,18 +1,16 @@
 //! What comes with twemproxy: its tests, its sample file, its init script.
 
-use anyhow::{Context, Result, ensure};
-use std::path::{Path, PathBuf};
+use anyhow::{Context, Result};
+use std::path::PathBuf;
 use std::process::Command;
 
 const OBTAIN: &str = include_str!("twemproxy.sh");
 
 /// The directory with `tests`, `conf` and `scripts`, downloaded unless it is there.
 pub(crate) fn obtain() -> Result<PathBuf> {
-    let home = std::env::var_os("HOME").context("HOME is not set")?;
-    let dir = Path::new(&home).join(".cache/holdfast-peers/twemproxy-0.5");
-    let output = Command::new("bash").args(["-c", OBTAIN, "twemproxy"]).arg(&dir).output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "twemproxy's source cannot be obtained: {said}");
+    let dir = testkit::peers::cache_dir()?.join("twemproxy-0.5");
+    testkit::run_checked(Command::new("bash").args(["-c", OBTAIN, "twemproxy"]).arg(&dir))
+        .context("downloading twemproxy's source")?;
     Ok(dir)
 }
 

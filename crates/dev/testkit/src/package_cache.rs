@@ -19,10 +19,7 @@ pub(crate) fn cached(
         fs::create_dir_all(cache)?;
         // The directory is renamed once it is complete.
         let dir = tempfile::tempdir_in(cache)?;
-        let mut command = install(dir.path());
-        let output = command.output().context("running `timeout`")?;
-        let (status, stderr) = (output.status, String::from_utf8_lossy(&output.stderr));
-        ensure!(status.success(), "this needs {command:?} and its registry: {status}: {stderr}");
+        crate::run_checked(&mut install(dir.path())).context("installing from the registry")?;
         let renamed = fs::rename(dir.path(), &installed);
         // Another test may have been quicker.
         ensure!(installed.exists(), "creating the package directory: {renamed:?}");

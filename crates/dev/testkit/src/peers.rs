@@ -1,13 +1,14 @@
 //! Finds the programs that Holdfast is compared with.
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const BUILD_VALKEY: &str = include_str!("valkey.sh");
 
-fn cache_dir() -> Result<PathBuf> {
+/// The directory in which downloaded programs and test suites are kept.
+pub fn cache_dir() -> Result<PathBuf> {
     let home = std::env::var_os("HOME").context("HOME is not set")?;
     Ok(Path::new(&home).join(".cache/holdfast-peers"))
 }
@@ -30,10 +31,7 @@ pub fn conda_program(package: &str, version: &str, program: &str) -> Result<Path
     if !path.exists() {
         let mut command = Command::new("micromamba");
         command.args(["create", "-y", "-q", "-c", "conda-forge", "-p"]).arg(&prefix);
-        let status = command.arg(format!("{package}={version}")).status();
-        if !status.context("micromamba is not in PATH")?.success() {
-            bail!("micromamba cannot install {package} {version}");
-        }
+        crate::run_checked(command.arg(format!("{package}={version}")))?;
     }
     Ok(path)
 }

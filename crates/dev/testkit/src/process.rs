@@ -1,5 +1,6 @@
 //! Processes that do not outlive their test.
 
+use crate::Outcome;
 use crate::connection::{Address, Connection};
 use crate::wait::{or_panic, try_until};
 use anyhow::{Context, Result, bail, ensure};
@@ -193,11 +194,21 @@ pub fn run_with_input(command: &mut Command, input: impl AsRef<[u8]>) -> Output 
     process.output()
 }
 
-/// Runs a command to its end. If it fails, the error has its standard error.
+/// Runs a command to its end. If it fails, the error has its output.
 pub fn run_checked(command: &mut Command) -> Result<()> {
-    let output = command.output().with_context(|| format!("starting {command:?}"))?;
-    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(())
+    checked_output(command).map(drop)
+}
+
+/// Like [`run_checked`], and returns the standard output.
+pub fn checked_output(command: &mut Command) -> Result<String> {
+    let outcome = Outcome::from(command.output().with_context(|| format!("starting {command:?}"))?);
+    ensure!(
+        outcome.code == Some(0),
+        "{command:?} exited with {:?}: {}",
+        outcome.code,
+        outcome.text()
+    );
+    Ok(outcome.stdout)
 }
 
 pub(crate) fn read_log(path: &Path, offset: usize) -> String {

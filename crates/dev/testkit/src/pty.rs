@@ -12,7 +12,7 @@ use std::process::Command;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-/// The timeout for expected output and for the exit.
+/// The timeout for expected output.
 const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// A process and its terminal. The process is killed when this is dropped.
@@ -69,23 +69,22 @@ impl Pty {
                 let rest = self.shown.split_off(at + text.len());
                 return Ok(std::mem::replace(&mut self.shown, rest));
             }
-            match self.output.recv_timeout(end.saturating_duration_since(Instant::now())) {
-                Ok(bytes) => self.take(&bytes),
-                Err(RecvTimeoutError::Timeout) => {
-                    bail!("{text:?} is not shown in {TIMEOUT:?}, but: {:?}", self.shown)
-                }
-                Err(RecvTimeoutError::Disconnected) => {
-                    bail!("ended without {text:?}, but with: {:?}", self.shown)
-                }
-            }
+            let is_open = self.receive(end).with_context(|| format!("waiting for {text:?}"))?;
+            ensure!(is_open, "ended without {text:?}, but with: {:?}", self.shown);
         }
     }
 
-    fn take(&mut self, bytes: &[u8]) {
-        self.raw.extend_from_slice(bytes);
-        let (plain, rest) = plain(&self.raw);
+    /// Waits until `end` for more output. Returns false once the terminal is closed.
+    fn receive(&mut self, end: Instant) -> Result<bool> {
+        match self.output.recv_timeout(end.saturating_duration_since(Instant::now())) {
+            Ok(bytes) => self.raw.extend(bytes),
+            Err(RecvTimeoutError::Disconnected) => return Ok(false),
+            Err(RecvTimeoutError::Timeout) => bail!("only {:?} after {TIMEOUT:?}", self.shown),
+        }
+        let (plain, rest) = strip_control_sequences(&self.raw);
         self.shown.push_str(&plain);
         self.raw.drain(..self.raw.len() - rest);
+        Ok(true)
     }
 
     /// Sends SIGINT, as Ctrl-C does.
@@ -97,30 +96,18 @@ impl Pty {
     /// Waits until the terminal is closed, and returns the remaining output.
     pub fn rest(&mut self) -> Result<String> {
         let end = Instant::now() + TIMEOUT;
-        loop {
-            match self.output.recv_timeout(end.saturating_duration_since(Instant::now())) {
-                Ok(bytes) => self.take(&bytes),
-                Err(RecvTimeoutError::Disconnected) => return Ok(std::mem::take(&mut self.shown)),
-                Err(RecvTimeoutError::Timeout) => bail!("still running after {TIMEOUT:?}"),
-            }
-        }
+        while self.receive(end)? {}
+        Ok(std::mem::take(&mut self.shown))
     }
 
     /// Waits for the exit, and returns the exit code.
     pub fn finish(mut self) -> Result<i32> {
-        let end = Instant::now() + TIMEOUT;
-        loop {
-            if let Some(status) = self.process.exit_status() {
-                return status.code().context("ended by a signal");
-            }
-            ensure!(Instant::now() <= end, "does not end in {TIMEOUT:?}");
-            std::thread::park_timeout(Duration::from_millis(10));
-        }
+        self.process.try_wait()?.code().context("ended by a signal")
     }
 }
 
 /// The text without control sequences, and how many bytes at the end are not complete yet.
-fn plain(bytes: &[u8]) -> (String, usize) {
+pub fn strip_control_sequences(bytes: &[u8]) -> (String, usize) {
     let mut out = Vec::new();
     let mut at = 0;
     while let Some(byte) = bytes.get(at) {
@@ -158,6 +145,6 @@ mod tests {
 
     #[test]
     fn control_sequences_are_stripped() {
-        assert_eq!(plain(b"a\x1b[0Kb\x1b[12"), ("ab".to_string(), 4));
+        assert_eq!(strip_control_sequences(b"a\x1b[0Kb\x1b[12"), ("ab".to_string(), 4));
     }
 }

@@ -11,10 +11,9 @@ use anyhow::{Result, bail};
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::PathBuf;
 use std::sync::Mutex;
-use std::thread;
 
 use exceptions::Exceptions;
-use suite::{Outcome, Report, Suite, SuiteSource};
+use suite::{Outcome, Report, Suite};
 
 /// The options of `cargo xtask conformance`.
 #[derive(clap::Args)]
@@ -185,12 +184,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let exceptions = Exceptions::read()?;
     let tally = Mutex::new(Tally { exceptions, passed: 0, excused: 0, unexpected: Vec::new() });
     let next = || files.lock().expect("no panic").next();
-    thread::scope(|scope| {
-        let tally = &tally;
-        let spawn = |_| scope.spawn(move || work(next, tally, options));
-        let workers: Vec<_> = (0..options.jobs.max(1)).map(spawn).collect();
-        workers.into_iter().try_for_each(|worker| worker.join().expect("no panic"))
-    })?;
+    testkit::in_parallel(0..options.jobs.max(1), |_| work(next, &tally, options))?;
     let Tally { exceptions, passed, excused, unexpected } = tally.into_inner().expect("no panic");
     if options.shrink {
         exceptions.write()?;
@@ -211,10 +205,10 @@ fn work<'f>(
 ) -> Result<()> {
     let mut suites = BTreeMap::new();
     while let Some(file) = next() {
-        let make = SuiteSource::of(file);
-        let suite = match suites.entry(make) {
+        let project = suite::project_of(file);
+        let suite = match suites.entry(project) {
             Entry::Occupied(suite) => suite.into_mut(),
-            Entry::Vacant(entry) => entry.insert(Suite::obtain(make, &options.ours)?),
+            Entry::Vacant(entry) => entry.insert(Suite::obtain(project, &options.ours)?),
         };
         let excused = tally.lock().expect("no panic").exceptions.excused(file);
         let report = suite.run(file, &excused, options.verbose)?;

@@ -4,6 +4,7 @@
 
 mod prerequisites;
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::panic::resume_unwind;
 use std::path::PathBuf;
@@ -12,12 +13,22 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
+use testkit::simulations::{MODES, Mode};
 use testkit::tree;
 
 /// The error of a step that was cancelled because another failed.
 const CANCELLED: &str = "cancelled because another step failed";
+/// The runbooks that also run with TLS, ACL users and I/O threads: rolling restarts with cluster
+/// and Sentinel failovers, a reshard, an automatic Sentinel failover and a restore.
+const SECURED_RUNBOOKS: &str = "rolling_restart::cluster rolling_restart::sentinel \
+    scaling::a_shard_with_a_broken_replica_gives_slots_away replace_node::sentinel \
+    backup_restore::cluster";
+/// The runbooks that also run in lossless mode, with the same three: a restore under Sentinels,
+/// the loss of a cluster primary that is a witness, and the loss of all copies.
+const LOSSLESS_RUNBOOKS: &str =
+    "backup_restore::sentinel replace_node::cluster cache_restart::standalone";
 
 struct Step {
     name: &'static str,
@@ -26,17 +37,20 @@ struct Step {
 }
 
 impl Step {
-    fn cargo(name: &'static str, minutes: u64, arguments: &[&str]) -> Self {
-        let mut command = Command::new(tree::cargo());
-        command.args(arguments).current_dir(tree::root());
+    /// The arguments are separated by spaces.
+    fn new(name: &'static str, minutes: u64, program: impl AsRef<OsStr>, arguments: &str) -> Self {
+        let mut command = Command::new(program);
+        command.args(arguments.split_whitespace()).current_dir(tree::root());
         Self { name, command, limit: Duration::from_secs(minutes * 60) }
     }
 
-    /// Another task of this program.
-    fn task(name: &'static str, minutes: u64, arguments: &[&str]) -> Result<Self> {
-        let mut command = Command::new(std::env::current_exe()?);
-        command.args(arguments).current_dir(tree::root());
-        Ok(Self { name, command, limit: Duration::from_secs(minutes * 60) })
+    fn cargo(name: &'static str, minutes: u64, arguments: &str) -> Self {
+        Self::new(name, minutes, tree::cargo(), arguments)
+    }
+
+    fn env(mut self, name: &str, value: impl AsRef<OsStr>) -> Self {
+        self.command.env(name, value);
+        self
     }
 
     /// Runs the step until it exits, times out or is cancelled through `stop`.
@@ -58,7 +72,9 @@ impl Step {
 /// Runs all steps; the first that fails ends the run.
 pub(crate) fn run() -> Result<()> {
     prerequisites::check()?;
-    let (mut steps, (mut simulations, told)) = (steps()?, simulations()?);
+    let output = tree::target_dir().join("simulation.txt");
+    let file = File::create(&output).with_context(|| output.display().to_string())?;
+    let (mut steps, mut simulations) = (steps()?, simulations(&file)?);
     let names: Vec<&str> = steps.iter().map(|step| step.name).collect();
     println!("steps: {}; simulations run concurrently with the last four", names.join(", "));
     let start = Instant::now();
@@ -74,7 +90,7 @@ pub(crate) fn run() -> Result<()> {
         let beside = scope.spawn(|| {
             let played = simulations.iter_mut().try_for_each(|seeds| seeds.run(&stop));
             if played.is_err() && !stop.swap(true, Relaxed) {
-                println!("{}", fs::read_to_string(&told).unwrap_or_default());
+                println!("{}", fs::read_to_string(&output).unwrap_or_default());
             }
             played
         });
@@ -95,43 +111,18 @@ fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
     }
 }
 
-/// Returns the simulation steps and their output file. They use virtual time, so they run at the
-/// lowest priority and do not disturb tests of real servers.
-fn simulations() -> Result<([Step; 18], PathBuf)> {
-    let path = tree::target_dir().join("simulation.txt");
-    let output = File::create(&path).with_context(|| format!("{}", path.display()))?;
-    let seeds = |name, arguments: &[&str]| -> Result<Step> {
-        let mut command = Command::new("nice");
-        command.args(["-n", "19"]).arg(built("sim")).current_dir(tree::root());
+/// The simulation steps. They use virtual time, so they run at the lowest priority and do not
+/// disturb tests of real servers.
+fn simulations(output: &File) -> Result<Vec<Step>> {
+    let step = |&(name, mode, count, _): &Mode| {
+        let mut step = Step::new(name, 30, "nice", "-n 19");
+        step.command.arg(built("sim")).args(mode.split_whitespace());
         // The same seeds each time: `cargo systest simulation/new-seeds` looks for others.
-        command.args(arguments);
-        command.stdout(output.try_clone()?).stderr(output.try_clone()?);
-        Ok(Step { name, command, limit: Duration::from_secs(1800) })
+        step.command.args(["--seed", "1", "--count", &count.to_string()]);
+        step.command.stdout(output.try_clone()?).stderr(output.try_clone()?);
+        Ok(step)
     };
-    let lossless = |name, mode: &[&str], count| {
-        seeds(name, &[mode, &["--lossless", "--seed", "1", "--count", count]].concat())
-    };
-    let steps = [
-        seeds("simulation", &["--seed", "1", "--count", "500"])?,
-        seeds("subscribers", &["--pubsub", "--seed", "1", "--count", "100"])?,
-        seeds("proxies", &["--proxies", "--seed", "1", "--count", "100"])?,
-        seeds("streams", &["--streams", "--seed", "1", "--count", "20"])?,
-        seeds("outages", &["--outages", "--seed", "1", "--count", "60"])?,
-        seeds("sentinels", &["--sentinels", "--seed", "1", "--count", "200"])?,
-        seeds("migrations", &["--migrations", "--seed", "1", "--count", "40"])?,
-        seeds("mixed settings", &["--mixed", "--seed", "1", "--count", "100"])?,
-        seeds("mixed sentinels", &["--mixed", "--sentinels", "--seed", "1", "--count", "60"])?,
-        lossless("lossless mixed", &["--mixed"], "3")?,
-        lossless("lossless mixed sentinels", &["--mixed", "--sentinels"], "12")?,
-        lossless("lossless clusters", &[], "6")?,
-        lossless("lossless migrations", &["--migrations"], "4")?,
-        lossless("lossless outages", &["--outages"], "8")?,
-        lossless("lossless sentinels", &["--sentinels"], "30")?,
-        lossless("lossless replication", &["--replication"], "56")?,
-        seeds("deployments", &["--deployments", "--seed", "1", "--count", "40"])?,
-        seeds("operator", &["--operator", "--seed", "1", "--count", "40"])?,
-    ];
-    Ok((steps, path))
+    MODES.iter().map(step).collect()
 }
 
 /// A program that an earlier step has built.
@@ -140,83 +131,41 @@ fn built(name: &str) -> PathBuf {
 }
 
 fn steps() -> Result<Vec<Step>> {
-    let clippy = |targets: &[&'static str]| {
-        [&["clippy", "--workspace"], targets, &["--", "-D", "warnings"]].concat()
-    };
-    let build = ["build", "--workspace", "--bin=sim", "--test=peers", "--test=runbooks"];
-    let peers = ["test", "--workspace", "--test", "peers", "--"];
-    let mut conformance = Step::task("conformance", 30, &["conformance", "--fast", "--jobs", "4"])?;
+    const RUNBOOKS: &str = "test --workspace --test runbooks";
+    let (xtask, root) = (std::env::current_exe()?, tree::root());
+    let mut conformance = Step::new("conformance", 30, &xtask, "conformance --fast --jobs 4");
     conformance.command.arg("--ours").arg(built("holdfast"));
+    // The fuzz targets are a separate workspace. With the same lock file and target directory,
+    // Cargo reuses the compiled dependencies.
+    fs::copy(root.join("Cargo.lock"), root.join("fuzz/Cargo.lock")).context("fuzz/Cargo.lock")?;
+    let lint_fuzz_targets = "clippy --manifest-path fuzz/Cargo.toml --bins -- -D warnings";
     Ok(vec![
-        Step::cargo("format", 2, &["fmt", "--all", "--check"]),
-        Step::task("tidy", 2, &["tidy"])?,
-        Step::cargo("clippy", 20, &clippy(&["--all-targets"])),
+        Step::cargo("format", 2, "fmt --all --check"),
+        Step::new("tidy", 2, &xtask, "tidy"),
+        Step::cargo("clippy", 20, "clippy --workspace --all-targets -- -D warnings"),
         // `--all-targets` leaves out the tests that `cargo test` does not run.
-        Step::cargo("clippy on the other tests", 20, &clippy(&["--test", "*"])),
-        fuzz_targets()?,
-        rustdoc(),
+        Step::cargo("clippy on the other tests", 20, "clippy --workspace --test * -- -D warnings"),
+        Step::cargo("fuzz targets", 10, lint_fuzz_targets)
+            .env("CARGO_TARGET_DIR", tree::target_dir()),
+        Step::cargo("rustdoc", 20, "doc --no-deps --workspace --document-private-items")
+            .env("RUSTDOCFLAGS", "-D warnings"),
         // Cargo stops at the first target that fails, so the log ends with the failure's output.
-        Step::cargo("cargo test", 45, &["test", "--workspace"]),
+        Step::cargo("cargo test", 45, "test --workspace"),
         // Builds before the steps below, because the disk I/O of compiling stalls their clusters.
-        Step::cargo("build", 20, &build),
-        Step::cargo("peers", 30, &[&peers[..], &["--skip", "browser::"]].concat()),
+        Step::cargo("build", 20, "build --workspace --bin=sim --test=peers --test=runbooks"),
+        Step::cargo("peers", 30, "test --workspace --test peers -- --skip browser::"),
         // Beside the other tests, Chromium gets too little CPU time.
-        Step::cargo("browser", 10, &[&peers[..], &["browser::"]].concat()),
-        Step::cargo("runbooks", 30, &["test", "--workspace", "--test", "runbooks"]),
-        secured_runbooks(),
-        lossless_runbooks(),
+        Step::cargo("browser", 10, "test --workspace --test peers -- browser::"),
+        Step::cargo("runbooks", 30, RUNBOOKS),
+        Step::cargo("runbooks with TLS", 15, &format!("{RUNBOOKS} -- {SECURED_RUNBOOKS}"))
+            .env("HOLDFAST_TEST_IO_THREADS", "2")
+            .env("RUNBOOK_SECURITY", "tls"),
+        Step::cargo("lossless runbooks", 15, &format!("{RUNBOOKS} -- {LOSSLESS_RUNBOOKS}"))
+            .env("HOLDFAST_TEST_IO_THREADS", "4")
+            .env("RUNBOOK_SECURITY", "tls")
+            .env("RUNBOOK_LOSSLESS", "yes"),
         conformance,
     ])
-}
-
-/// A sample of the runbooks with TLS, ACL users and I/O threads: rolling restarts with cluster and
-/// Sentinel failovers, a reshard, an automatic Sentinel failover and a restore.
-fn secured_runbooks() -> Step {
-    let mut step =
-        Step::cargo("runbooks with TLS", 15, &["test", "--workspace", "--test", "runbooks", "--"]);
-    step.command.env("HOLDFAST_TEST_IO_THREADS", "2");
-    step.command.env("RUNBOOK_SECURITY", "tls").args([
-        "rolling_restart::cluster",
-        "rolling_restart::sentinel",
-        "scaling::a_shard_with_a_broken_replica_gives_slots_away",
-        "replace_node::sentinel",
-        "backup_restore::cluster",
-    ]);
-    step
-}
-
-/// A sample of the runbooks in lossless mode, with the same three: a restore under
-/// Sentinels, the loss of a cluster primary that is a witness, and the loss of all copies.
-fn lossless_runbooks() -> Step {
-    let mut step =
-        Step::cargo("lossless runbooks", 15, &["test", "--workspace", "--test", "runbooks", "--"]);
-    step.command.env("HOLDFAST_TEST_IO_THREADS", "4");
-    step.command.env("RUNBOOK_LOSSLESS", "yes").env("RUNBOOK_SECURITY", "tls").args([
-        "backup_restore::sentinel",
-        "replace_node::cluster",
-        "cache_restart::standalone",
-    ]);
-    step
-}
-
-/// Checks the doc comments, including those of private items.
-fn rustdoc() -> Step {
-    let arguments = ["doc", "--no-deps", "--workspace", "--document-private-items"];
-    let mut step = Step::cargo("rustdoc", 20, &arguments);
-    step.command.env("RUSTDOCFLAGS", "-D warnings");
-    step
-}
-
-/// Lints the fuzz targets, which are a separate workspace. With the same lock file and target
-/// directory, Cargo reuses the compiled dependencies.
-fn fuzz_targets() -> Result<Step> {
-    let root = tree::root();
-    fs::copy(root.join("Cargo.lock"), root.join("fuzz/Cargo.lock")).context("fuzz/Cargo.lock")?;
-    let manifest = "fuzz/Cargo.toml";
-    let arguments = ["clippy", "--manifest-path", manifest, "--bins", "--", "-D", "warnings"];
-    let mut step = Step::cargo("fuzz targets", 10, &arguments);
-    step.command.env("CARGO_TARGET_DIR", tree::target_dir());
-    Ok(step)
 }
 
 /// Runs a command. On timeout or cancellation, kills it and its descendants.
@@ -231,12 +180,9 @@ fn run_with_timeout(
         if let Some(status) = child.try_wait()? {
             return Ok(status);
         }
-        if give_up.load(Relaxed) {
+        if give_up.load(Relaxed) || Instant::now() > deadline {
             stop(&mut child)?;
-            bail!(CANCELLED);
-        }
-        if Instant::now() > deadline {
-            stop(&mut child)?;
+            ensure!(!give_up.load(Relaxed), CANCELLED);
             bail!("not done within {limit:.0?}");
         }
         sleep(Duration::from_millis(50));

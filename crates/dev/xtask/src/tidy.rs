@@ -14,10 +14,9 @@ mod size;
 mod source;
 mod unimplemented_commands;
 
-use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use self::source::Source;
 
@@ -82,22 +81,16 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 /// Reads all text files that Git tracks or does not ignore.
 fn sources() -> Result<Vec<Source>> {
     let root = testkit::tree::root();
-    let output = Command::new("git")
-        .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
-        .current_dir(&root)
-        .output()
-        .context("starting git")?;
-    ensure!(output.status.success(), "git ls-files: {}", String::from_utf8_lossy(&output.stderr));
-    let list = String::from_utf8(output.stdout)?;
+    let arguments = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
+    let list = testkit::checked_output(Command::new("git").args(arguments).current_dir(&root))?;
     let mut paths: Vec<&str> = list.split('\0').filter(|path| !path.is_empty()).collect();
     paths.sort_unstable();
     paths.dedup();
     let mut sources = Vec::new();
     for path in paths {
-        let file: PathBuf = root.join(path);
         // Skips deleted files and symbolic links to directories. A binary file has no text to
         // check, but pages may link to it.
-        if let Ok(bytes) = std::fs::read(&file) {
+        if let Ok(bytes) = std::fs::read(root.join(path)) {
             sources.push(Source::new(path, String::from_utf8(bytes).unwrap_or_default()));
         }
     }

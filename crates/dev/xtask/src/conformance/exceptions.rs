@@ -5,7 +5,7 @@
 
 use super::suite::ExpectedFailures;
 use anyhow::{Context, Result, bail};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use testkit::tree;
@@ -41,13 +41,13 @@ impl Exceptions {
 
     /// Tests of a file that are not expected to pass.
     pub(crate) fn excused(&self, file: &str) -> ExpectedFailures {
-        let of_file = self.reasons.iter().filter(|((f, _), _)| f == file);
-        let (left_out, may_fail): (Vec<_>, Vec<_>) =
-            of_file.partition(|(_, reason)| reason.starts_with("skip:"));
-        let names = |tests: Vec<(&(String, String), &String)>| -> BTreeSet<String> {
-            tests.into_iter().map(|((_, test), _)| test.clone()).collect()
-        };
-        ExpectedFailures { may_fail: names(may_fail), skipped: names(left_out) }
+        let mut failures = ExpectedFailures::default();
+        for ((_, test), reason) in self.reasons.iter().filter(|((name, _), _)| name == file) {
+            let is_skipped = reason.starts_with("skip:");
+            let tests = if is_skipped { &mut failures.skipped } else { &mut failures.may_fail };
+            tests.insert(test.clone());
+        }
+        failures
     }
 
     /// Removes an exception.

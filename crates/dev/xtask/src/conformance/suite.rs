@@ -1,6 +1,6 @@
 //! Downloads an upstream test suite, runs its files and parses their output.
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -14,7 +14,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process_group};
-use testkit::ports;
+use testkit::{checked_output, peers, ports, run_checked, strip_control_sequences};
 
 const OBTAIN: &str = include_str!("suite.sh");
 /// The test wrapper for the suites in [`DEPLOYMENTS`].
@@ -32,25 +32,9 @@ const FILE_TIMEOUT: Duration = Duration::from_secs(900);
 /// Time limit without any output.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(240);
 
-/// The project that a suite comes from.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum SuiteSource {
-    Redis,
-    Valkey,
-}
-
-impl SuiteSource {
-    /// Returns the suite that a test file belongs to.
-    pub(crate) fn of(file: &str) -> Self {
-        if file.starts_with(VALKEY) { SuiteSource::Valkey } else { SuiteSource::Redis }
-    }
-
-    fn name(self) -> &'static str {
-        match self {
-            SuiteSource::Redis => "redis",
-            SuiteSource::Valkey => "valkey",
-        }
-    }
+/// The project whose suite has a test file.
+pub(crate) fn project_of(file: &str) -> &'static str {
+    if file.starts_with(VALKEY) { "valkey" } else { "redis" }
 }
 
 /// A private copy of a suite, because a run cleans up the files of all runs in its directory.
@@ -68,6 +52,7 @@ impl Drop for Suite {
 }
 
 /// Tests of a file that are not expected to pass.
+#[derive(Default)]
 pub(crate) struct ExpectedFailures {
     /// The file continues after these fail, even where the suite would abort.
     pub(crate) may_fail: BTreeSet<String>,
@@ -91,23 +76,20 @@ pub(crate) struct Report {
 
 impl Suite {
     /// Downloads the suite unless cached, copies it, and links Holdfast under the expected names.
-    pub(crate) fn obtain(make: SuiteSource, ours: &Path) -> Result<Self> {
+    pub(crate) fn obtain(project: &str, ours: &Path) -> Result<Self> {
         let ours = ours.canonicalize().with_context(|| format!("{}", ours.display()))?;
-        let home = std::env::var_os("HOME").context("HOME is not set")?;
-        let cache = Path::new(&home).join(".cache/holdfast-peers");
         let mut obtain = Command::new("bash");
-        obtain.args(["-c", OBTAIN, "suite"]).arg(&cache).arg(make.name());
+        obtain.args(["-c", OBTAIN, "suite"]).arg(peers::cache_dir()?).arg(project);
         // One thread downloads, and the others find the result.
         static DOWNLOAD: Mutex<()> = Mutex::new(());
-        let output = DOWNLOAD.lock().map(|_held| obtain.output()).expect("no panic")?;
-        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim());
-        let kept = PathBuf::from(String::from_utf8(output.stdout)?.trim());
+        let cached = DOWNLOAD.lock().map(|_held| checked_output(&mut obtain)).expect("no panic")?;
         let first_port = ports::reserve_range(ports::BLOCK);
         let name = format!("holdfast-suite-{}-{first_port}", std::process::id());
         let directory = std::env::temp_dir().join(name);
-        let copied = Command::new("cp").arg("-r").args([&kept, &directory]).status()?;
-        ensure!(copied.success(), "the suite cannot be copied to {}", directory.display());
-        adapt(make, &directory)?;
+        run_checked(Command::new("cp").args(["-r", cached.trim()]).arg(&directory))?;
+        if project == "redis" {
+            adapt(&directory)?;
+        }
         // The cached suite may contain temporary files of an earlier run.
         let _ = fs::remove_dir_all(directory.join("tests/tmp"));
         for name in ["server", "cli", "benchmark", "check-rdb", "check-aof", "sentinel"] {
@@ -115,7 +97,7 @@ impl Suite {
             // It may be there from another build.
             let _ = fs::remove_file(&link);
             symlink(&ours, &link).with_context(|| format!("{}", link.display()))?;
-            if make == SuiteSource::Valkey {
+            if project == "valkey" {
                 wrap(&link, &directory.join("src").join(format!("valkey-{name}")))?;
             }
         }
@@ -171,12 +153,8 @@ impl Suite {
         // The script would search for new DH parameters, which can take minutes.
         let script = "mkdir -p tests/tls && openssl genpkey -genparam -algorithm DH \
             -pkeyopt group:ffdhe2048 -out tests/tls/redis.dh && bash -e utils/gen-test-certs.sh";
-        let output = Command::new("sh").args(["-c", script]).current_dir(&self.dir).output()?;
-        if !output.status.success() {
-            let cause = String::from_utf8_lossy(&output.stderr);
-            bail!("cannot generate the suite's certificates (Debian: openssl): {}", cause.trim());
-        }
-        Ok(())
+        run_checked(Command::new("sh").args(["-c", script]).current_dir(&self.dir))
+            .context("cannot generate the suite's certificates (Debian: openssl)")
     }
 
     /// The command for a file of [`DEPLOYMENTS`], each of which has its own runner.
@@ -220,16 +198,13 @@ fn wrap(program: &Path, name: &Path) -> Result<()> {
     Ok(fs::set_permissions(name, fs::Permissions::from_mode(0o755))?)
 }
 
-/// Patches the parts of the suite that would prevent tests from running.
-fn adapt(source: SuiteSource, dir: &Path) -> Result<()> {
+/// Patches the parts of Redis's suite that would prevent tests from running.
+fn adapt(dir: &Path) -> Result<()> {
     let change = |file: &str, change: &dyn Fn(String) -> String| -> Result<()> {
         let path = dir.join("tests").join(file);
         let text = fs::read_to_string(&path).with_context(|| format!("{}", path.display()))?;
         fs::write(&path, change(text)).with_context(|| format!("{}", path.display()))
     };
-    if source == SuiteSource::Valkey {
-        return Ok(());
-    }
     change("support/test.tcl", &|text| text + ENCODING)?;
     // This line starts the Lua debugger outside any test, which would abort the file.
     change("unit/scripting.tcl", &|text| text.replacen("    r script debug sync\n", "", 1))?;
@@ -242,19 +217,14 @@ fn read_lines(child: &mut Child, mut each: impl FnMut(&str)) -> Option<String> {
     let stdout = child.stdout.take()?;
     let (sender, lines) = mpsc::channel();
     thread::spawn(move || {
-        let mut reader = BufReader::new(stdout);
-        let mut line = Vec::new();
-        while reader.read_until(b'\n', &mut line).is_ok_and(|n| n > 0) {
-            if sender.send(String::from_utf8_lossy(&line).trim_end().to_string()).is_err() {
-                return;
-            }
-            line.clear();
-        }
+        // The output is not always UTF-8.
+        let mut lines = BufReader::new(stdout).split(b'\n').map_while(Result::ok);
+        lines.try_for_each(|line| sender.send(line))
     });
     let deadline = Instant::now() + FILE_TIMEOUT;
     while Instant::now() < deadline {
         match lines.recv_timeout(IDLE_TIMEOUT) {
-            Ok(line) => each(&line),
+            Ok(line) => each(String::from_utf8_lossy(&line).trim_end()),
             Err(RecvTimeoutError::Disconnected) => return None,
             Err(RecvTimeoutError::Timeout) => {
                 return Some(format!("no output for {IDLE_TIMEOUT:.0?}"));
@@ -284,7 +254,7 @@ struct OutputParser {
 
 impl OutputParser {
     fn line(&mut self, line: &str) {
-        let line = strip_colors(line);
+        let (line, _) = strip_control_sequences(line.as_bytes());
         if std::mem::take(&mut self.explaining)
             && let Some((_, Outcome::Failed(why))) = self.tests.last_mut()
         {
@@ -315,17 +285,6 @@ impl OutputParser {
             None => None,
         }
     }
-}
-
-/// Removes ANSI colour sequences from a line.
-fn strip_colors(line: &str) -> String {
-    let mut text = String::new();
-    let mut rest = line;
-    while let Some((before, after)) = rest.split_once('\x1b') {
-        text.push_str(before);
-        rest = after.split_once('m').map_or("", |(_, after)| after);
-    }
-    text + rest
 }
 
 #[cfg(test)]

@@ -20,9 +20,8 @@ pub(super) fn now() -> u64 {
 
 pub(super) fn format_time(millis: u64) -> Result<String> {
     let time = format!("@{}.{:03}", millis / 1000, millis % 1000);
-    let output =
-        std::process::Command::new("date").args(["-u", "-d", &time, "+%F %T.%3N"]).output()?;
-    Ok(String::from_utf8(output.stdout)?.trim().into())
+    let arguments = ["-u", "-d", &time, "+%F %T.%3N"];
+    Ok(testkit::checked_output(std::process::Command::new("date").args(arguments))?.trim().into())
 }
 
 /// The command of the transaction with this number in a group.

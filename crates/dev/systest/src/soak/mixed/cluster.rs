@@ -7,7 +7,7 @@ use crate::cluster_nodes;
 use crate::lan::{Host, Lan};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 use testkit::connection::Address;
 use testkit::{Program, Server, eventually, lossless, ports, try_wait_until};
@@ -213,12 +213,7 @@ impl Cluster {
 
     /// Runs `redis-cli --cluster`, which must succeed, and returns its output.
     pub(super) fn tool(&self, line: &str) -> Result<String> {
-        let mut command = Command::new("redis-cli");
-        command.arg("--cluster").args(line.split(' ')).stdin(Stdio::null());
-        let output = command.output().context("redis-cli")?;
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        ensure!(output.status.success(), "redis-cli --cluster {line}: {text}");
-        Ok(text)
+        testkit::checked_output(Command::new("redis-cli").arg("--cluster").args(line.split(' ')))
     }
 
     /// `redis-cli --cluster check` finds nothing, whichever node it asks.

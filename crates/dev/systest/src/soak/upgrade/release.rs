@@ -1,10 +1,10 @@
 //! Builds a release from the Git history.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use testkit::tree;
+use testkit::{run_checked, tree};
 
 /// The commits of versions 0.1.0 and 0.2.0.
 pub(super) const COMMITS: [&str; 2] = ["7ca026d4", "7703b4fe"];
@@ -20,21 +20,17 @@ pub(super) fn build(commit: &str) -> Result<PathBuf> {
     let (archive, source) = (scratch.path("source.tar"), scratch.data());
     let mut git = Command::new("git");
     git.args(["archive", commit, "--output"]).arg(&archive).current_dir(tree::root());
-    run(&mut git).context("this needs the full Git history; otherwise use --release PATH")?;
-    run(Command::new("tar").arg("-xf").arg(&archive).current_dir(&source))?;
+    run_checked(&mut git)
+        .context("this needs the full Git history; otherwise use --release PATH")?;
+    run_checked(Command::new("tar").arg("-xf").arg(&archive).current_dir(&source))?;
+    println!("Building the release at {commit}");
     let mut cargo = Command::new(tree::cargo());
     cargo.args(["build", "--locked", "--bin", "holdfast", "--target-dir", "target"]);
-    run(cargo.current_dir(&source))?;
+    run_checked(cargo.current_dir(&source))?;
     // An interrupted copy must not pass for the executable.
     let partial = executable.with_extension("partial");
     fs::create_dir_all(tree::target_dir())?;
     fs::copy(source.join("target/debug/holdfast"), &partial)?;
     fs::rename(&partial, &executable)?;
     Ok(executable)
-}
-
-fn run(command: &mut Command) -> Result<()> {
-    let status = command.status().with_context(|| format!("starting {command:?}"))?;
-    ensure!(status.success(), "{command:?}: {status}");
-    Ok(())
 }
