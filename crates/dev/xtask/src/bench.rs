@@ -26,6 +26,7 @@ mod workloads;
 
 pub(crate) use options::Options;
 
+use options::Instead;
 use std::fs::File;
 
 use anyhow::{Context, Result};
@@ -57,33 +58,26 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let _turn = lock_benchmark()?;
     warn_if_busy()?;
     match &options.instead {
-        instead if instead.workloads => workloads::run(options),
-        instead if instead.sweep => sweep::run(options),
-        instead if instead.deployed => deployed::run(options),
-        instead if instead.migration => migration::run(options),
-        instead if instead.backup => backup::run(options),
-        instead if instead.messages => messages::run(options),
-        instead if instead.memory => collections::memory(options),
-        instead if instead.collections => collections::run(options),
-        _ => run_cases(options),
+        Instead { workloads: true, .. } => workloads::run(options),
+        Instead { sweep: true, .. } => sweep::run(options),
+        Instead { deployed: true, .. } => deployed::run(options),
+        Instead { migration: true, .. } => migration::run(options),
+        Instead { backup: true, .. } => backup::run(options),
+        Instead { messages: true, .. } => messages::run(options),
+        Instead { memory: true, .. } => collections::memory(options),
+        Instead { collections: true, .. } => collections::run(options),
+        Instead { threads: Some(threads), .. } => {
+            threads::run(options, &options.cases()?, *threads)
+        }
+        Instead { cluster: true, .. } => cluster::run(options, &options.cases()?),
+        Instead { proxies: true, .. } => proxies::run(options, &options.cases()?),
+        Instead { lossless: true, .. } => lossless::run(options, &options.cases()?),
+        _ => set_and_get(options),
     }
 }
 
-/// Runs a variant that sends requests in the shape of the options.
-fn run_cases(options: &Options) -> Result<()> {
+fn set_and_get(options: &Options) -> Result<()> {
     let cases = options.cases()?;
-    if let Some(threads) = options.instead.threads {
-        return threads::run(options, &cases, threads);
-    }
-    if options.instead.cluster {
-        return cluster::run(options, &cases);
-    }
-    if options.instead.proxies {
-        return proxies::run(options, &cases);
-    }
-    if options.instead.lossless {
-        return lossless::run(options, &cases);
-    }
     let mut programs = peers::programs(options)?;
     let certificates = options.shape.tls.then(Certificates::shared);
     if let Some(certificates) = &certificates {
@@ -93,6 +87,6 @@ fn run_cases(options: &Options) -> Result<()> {
     }
     let mut servers = measured::start_all(&programs)?;
     let metrics = measure::rounds(&options.shape, &cases, &mut servers)?;
-    report::print(options, &cases, &metrics)?;
+    report::print(&cases, &metrics);
     if options.gate { report::gate(options, &cases, &metrics) } else { Ok(()) }
 }

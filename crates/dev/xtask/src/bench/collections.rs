@@ -8,11 +8,12 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::load::{REPLY_TIMEOUT, connect, transferred};
 use super::options::Options;
 use super::{batch, cpu, measure, peers, report};
+use testkit::client::request;
 use testkit::connection::Connection;
 use testkit::measured::median;
 use testkit::{Server, measured};
@@ -219,49 +220,42 @@ struct Links {
     /// The state of the random numbers.
     random: u64,
     count: u64,
-    bytes: Vec<u8>,
 }
 
 impl Links {
     fn connect(port: u16, connections: usize) -> Result<Self> {
         let links = (0..connections).map(|_| Link::connect(port)).collect::<Result<_>>()?;
-        Ok(Links { links, random: 1, count: 0, bytes: Vec::new() })
+        Ok(Links { links, random: 1, count: 0 })
     }
 
-    fn put(&mut self, words: &str, draw: u64) {
-        let words: Vec<&str> = words.split_whitespace().collect();
-        // Writing to memory cannot fail.
-        let _ = write!(self.bytes, "*{}\r\n", words.len());
-        for word in words {
-            let word = if word.contains('#') {
-                word.replace('#', &format!("{:012}", batch::below(&mut self.random, draw)))
-            } else if word.contains('%') {
-                word.replace('%', &batch::below(&mut self.random, draw).to_string())
-            } else if word.contains('@') {
-                self.count += 1;
-                word.replace('@', &format!("{:012}", self.count - 1))
-            } else if let Some((prefix, len)) = word.split_once('_')
-                && let Ok(len) = len.parse()
-            {
-                format!("{prefix:x<len$}")
-            } else {
-                word.to_string()
-            };
-            let _ = write!(self.bytes, "${}\r\n{word}\r\n", word.len());
+    /// Replaces the placeholder in an argument of a [`Case`].
+    fn expand(&mut self, word: &str, draw: u64) -> String {
+        if word.contains('#') {
+            word.replace('#', &format!("{:012}", batch::below(&mut self.random, draw)))
+        } else if word.contains('%') {
+            word.replace('%', &batch::below(&mut self.random, draw).to_string())
+        } else if word.contains('@') {
+            self.count += 1;
+            word.replace('@', &format!("{:012}", self.count - 1))
+        } else if let Some((prefix, len)) = word.split_once('_')
+            && let Ok(len) = len.parse()
+        {
+            format!("{prefix:x<len$}")
+        } else {
+            word.to_string()
         }
     }
 
     /// Encodes pipelines with `requests` commands in total.
     fn prepare(&mut self, words: &str, draw: u64, requests: u64) -> Vec<Pipeline> {
         let mut pipelines = Vec::new();
-        let mut left = requests as usize;
-        while left > 0 {
-            let depth = DEPTH.min(left);
+        for first in (0..requests as usize).step_by(DEPTH) {
+            let (depth, mut bytes) = (DEPTH.min(requests as usize - first), Vec::new());
             for command in words.split(';').cycle().take(depth) {
-                self.put(command, draw);
+                let arguments = command.split_whitespace().map(|word| self.expand(word, draw));
+                bytes.extend(request(&Vec::from_iter(arguments)));
             }
-            pipelines.push(Pipeline { bytes: std::mem::take(&mut self.bytes), depth });
-            left -= depth;
+            pipelines.push(Pipeline { bytes, depth });
         }
         pipelines
     }
@@ -269,13 +263,10 @@ impl Links {
     /// Sends commands and awaits the replies.
     fn run(&mut self, words: &str, draw: u64, requests: u64) -> Result<()> {
         /// The number of requests that are encoded at a time.
-        const SOME: u64 = 400_000;
-        let mut left = requests;
-        while left > 0 {
-            let some = SOME.min(left);
-            let pipelines = self.prepare(words, draw, some);
+        const CHUNK: u64 = 400_000;
+        for first in (0..requests).step_by(CHUNK as usize) {
+            let pipelines = self.prepare(words, draw, CHUNK.min(requests - first));
             self.send(&pipelines).with_context(|| words.to_string())?;
-            left -= some;
         }
         Ok(())
     }
@@ -283,29 +274,19 @@ impl Links {
     /// Sends pipelines over all connections, with one in flight on each. It does no other work: an
     /// idle server would sleep, and the wakeups would add to its CPU time.
     fn send(&mut self, pipelines: &[Pipeline]) -> Result<()> {
-        let mut next = pipelines.iter();
-        let mut left = pipelines.len();
-        for link in &mut self.links {
-            if let Some(pipeline) = next.next() {
-                link.begin(pipeline)?;
-            }
-        }
-        let mut since = Instant::now();
+        let (mut unsent, mut left, mut since) = (pipelines.iter(), pipelines.len(), Instant::now());
         while left > 0 {
-            let before = left;
             for link in &mut self.links {
                 if link.wanted > 0 && link.read()? {
-                    left -= 1;
-                    if let Some(pipeline) = next.next() {
-                        link.begin(pipeline)?;
-                    }
+                    (left, since) = (left - 1, Instant::now());
+                }
+                if link.wanted == 0
+                    && let Some(pipeline) = unsent.next()
+                {
+                    link.begin(pipeline)?;
                 }
             }
-            if left < before {
-                since = Instant::now();
-            } else if since.elapsed() > REPLY_TIMEOUT {
-                bail!("no reply in {REPLY_TIMEOUT:?}");
-            }
+            ensure!(since.elapsed() <= REPLY_TIMEOUT, "no reply in {REPLY_TIMEOUT:?}");
         }
         Ok(())
     }

@@ -65,7 +65,7 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
         wait_for_replica(primary, &replicas[index])
     };
     let metrics = measure::rounds_with(&options.shape, cases, &mut primaries, prepare, settle)?;
-    report::print(options, cases, &metrics)?;
+    report::print(cases, &metrics);
     report::check_targets(options, &print_targets(cases, &metrics))
 }
 

@@ -25,9 +25,6 @@ pub(crate) struct Options {
     /// Measure only the cases whose name contains this, for example `get` or `set-16`
     #[arg(long, value_name = "CASE", default_value = "")]
     pub(crate) only: String,
-    /// Also write the results to this file, as JSON
-    #[arg(long, value_name = "FILE")]
-    pub(crate) json: Option<PathBuf>,
     /// Fail when a target against Valkey is missed
     #[arg(long)]
     pub(crate) gate: bool,

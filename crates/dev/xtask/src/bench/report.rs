@@ -1,4 +1,4 @@
-//! Prints the results, formats them as JSON, and checks the targets.
+//! Prints the results and checks the targets.
 //!
 //! The targets are ratios to Valkey in the same run, since absolute results depend on the machine.
 
@@ -7,8 +7,8 @@ use anyhow::{Result, bail, ensure};
 use super::measure::Metrics;
 use super::options::{Case, MANY_KEYS, Operation, Options, Shape};
 
-/// Prints one line per case and server, and writes the file of `--json`.
-pub(crate) fn print(options: &Options, cases: &[Case], metrics: &[Metrics]) -> Result<()> {
+/// Prints one line per case and server.
+pub(crate) fn print(cases: &[Case], metrics: &[Metrics]) {
     let head = ["case", "server", "commands/s", "CPU µs", "to valkey", "to redis"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
     for (index, case) in cases.iter().enumerate() {
@@ -24,10 +24,6 @@ pub(crate) fn print(options: &Options, cases: &[Case], metrics: &[Metrics]) -> R
         }
     }
     table(&rows);
-    if let Some(path) = &options.json {
-        std::fs::write(path, json(options, cases, metrics))?;
-    }
-    Ok(())
 }
 
 /// Lists the cases that have missed their target. With `--gate`, they are an error.
@@ -89,30 +85,6 @@ pub(crate) fn table(rows: &[Vec<String>]) {
         }
         println!("{}", line.trim_end());
     }
-}
-
-/// The results as a JSON array, one object per case and server.
-fn json(options: &Options, cases: &[Case], metrics: &[Metrics]) -> String {
-    let mut objects = Vec::new();
-    for (index, case) in cases.iter().enumerate() {
-        for metric in metrics {
-            let sample = metric.median(index);
-            objects.push(serde_json::json!({
-                "case": case.name(),
-                "server": metric.server,
-                "keys": options.shape.keys,
-                "size": options.shape.size,
-                "rounds": options.shape.rounds,
-                "acl": options.shape.acl,
-                "tls": options.shape.tls,
-                "commands_per_s": sample.throughput.round() as u64,
-                "cpu_us": sample.cpu,
-                "to_valkey": ratio(metrics, metric, "valkey", index),
-                "to_redis": ratio(metrics, metric, "redis", index),
-            }));
-        }
-    }
-    format!("{:#}\n", serde_json::Value::Array(objects))
 }
 
 /// Fails if Holdfast misses a target against Valkey.
