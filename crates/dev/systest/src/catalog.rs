@@ -4,10 +4,10 @@ use crate::options::Options;
 use crate::soak::{
     aof_kill, aof_load, aof_rewrite, applications, backups, collections, disk_faults,
 };
+use crate::soak::{chain, proxy_load, sentinels, slow_backup, twemproxy, upgrade};
 use crate::soak::{
     deployments, full_sync, layouts, lossless, many_clients, mixed, new_seeds, primary_restart,
 };
-use crate::soak::{proxy_load, replication_chains, sentinels, slow_backup, twemproxy, upgrade};
 use crate::tutorials;
 use anyhow::{Result, bail};
 
@@ -68,7 +68,7 @@ const LONG_RUNS: &[Row] = &[
         "downtime and lost writes under Sentinels, compared with Redis (17 min)"),
     ("failover/sentinel-layouts", 3, layouts::run,
         "what each of examples/sentinel survives (needs root)"),
-    ("interop/replication", 3, replication_chains::run,
+    ("interop/replication", 3, chain::run,
         "every chain of three of Holdfast, Redis and Valkey (10 min)"),
     ("interop/cluster", 3, mixed::with_peers,
         "clusters that mix Holdfast with Redis or Valkey (6 min)"),

@@ -30,18 +30,15 @@ pub(crate) struct Options {
     /// tutorial: run on Redis too, and fail on any difference that is not deliberate
     #[arg(long)]
     pub(crate) compare: bool,
-    /// latency/full-sync: the server that has a core to itself, and must meet the target
-    #[arg(long, value_enum, default_value = "primary")]
-    pub(crate) measured: Measured,
+    /// latency/full-sync: the replica, not the primary, has its own core and must meet the target
+    #[arg(long)]
+    pub(crate) measure_replica: bool,
     /// */lossless: use TLS on every link; failover/cluster: also ACL users
     #[arg(long)]
     pub(crate) tls: bool,
     /// failover/cluster, failover/sentinel: run Holdfast in lossless mode
     #[arg(long)]
     pub(crate) lossless: bool,
-    /// interop: full syncs use an RDB file instead of diskless replication
-    #[arg(long)]
-    pub(crate) by_file: bool,
     /// interop/applications: the server to run them on: holdfast, redis or valkey
     #[arg(long, value_parser = program, default_value = "holdfast")]
     pub(crate) server: Program,
@@ -51,13 +48,6 @@ pub(crate) struct Options {
     /// simulation/new-seeds: the duration of the run
     #[arg(long, default_value_t = 1.0)]
     pub(crate) hours: f64,
-}
-
-/// One end of a replication link.
-#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Measured {
-    Primary,
-    Replica,
 }
 
 fn program(name: &str) -> Result<Program, &'static str> {

@@ -1,6 +1,6 @@
 //! Compares the datasets of servers: every key of every database, with type, value and expiry.
 
-use super::writer::{DATABASES, touches};
+use super::writer::{self, touches};
 use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
 use testkit::client::show;
@@ -8,49 +8,38 @@ use testkit::connection::{Address, Connection, text};
 use testkit::try_wait_until;
 use wire::value::Value;
 
-/// The type, value and expiry time by database and key.
-pub(super) type Content = BTreeMap<(u64, String), String>;
+/// The number of databases that are read.
+pub(super) const DATABASES: u64 = 3;
+
+/// By database and key: the type, the elements of the value, and the expiry time.
+pub(super) type Content = BTreeMap<(u64, String), Vec<String>>;
 
 /// Expires the short-lived keys, waits for equal replication offsets, and compares. Writes must be
 /// paused. Returns the number of keys.
-pub(super) fn check(primary: u16, replicas: &[u16]) -> Result<usize> {
-    settle(primary)?;
-    let replicas: Vec<Address> = replicas.iter().map(|port| Address::from(*port)).collect();
-    settled(primary.into(), &replicas)
+pub(super) fn check(primary: Address, replicas: &[Address]) -> Result<usize> {
+    let mut connection = Connection::open(primary)?;
+    let touches: Vec<String> = touches().collect();
+    for db in 0..writer::DATABASES {
+        connection.ask(&format!("SELECT {db}"))?;
+        try_wait_until("short-lived keys are gone", || {
+            Ok(connection.pipeline(&touches)?.iter().all(|reply| *reply == Value::Null))
+        })?;
+    }
+    settled(primary, replicas)
 }
 
 /// Like [`check`], for datasets without short-lived keys.
 pub(super) fn settled(primary: Address, replicas: &[Address]) -> Result<usize> {
-    level(primary, replicas)?;
+    let offset = |at: Address| Connection::open(at)?.info("master_repl_offset");
+    for replica in replicas {
+        try_wait_until("the offsets are equal", || Ok(offset(primary)? == offset(*replica)?))?;
+    }
     let wanted = content(&mut Connection::open(primary)?)?;
     for replica in replicas {
         let found = content(&mut Connection::open(*replica)?)?;
         check_equal(&wanted, &found).with_context(|| format!("the replica {replica:?}"))?;
     }
     Ok(wanted.len())
-}
-
-/// Waits until all servers have the same replication offset.
-fn level(primary: Address, replicas: &[Address]) -> Result<()> {
-    let offset = |at: Address| Connection::open(at)?.info("master_repl_offset");
-    try_wait_until("all are at the same position", || {
-        let at = offset(primary)?;
-        let same = replicas.iter().map(|replica| Ok(offset(*replica)? == at));
-        Ok(same.collect::<Result<Vec<bool>>>()?.iter().all(|same| *same))
-    })
-}
-
-fn settle(primary: u16) -> Result<()> {
-    let mut connection = Connection::open(primary)?;
-    let touches: Vec<String> = touches().collect();
-    for db in 0..DATABASES {
-        connection.ask(&format!("SELECT {db}"))?;
-        try_wait_until("short-lived keys are gone", || {
-            let replies = connection.pipeline(&touches)?;
-            Ok(replies.iter().all(|reply| *reply == Value::Null))
-        })?;
-    }
-    Ok(())
 }
 
 /// Reads all keys of a server.
@@ -94,25 +83,29 @@ fn reads(kind: &str) -> &'static [&'static str] {
 }
 
 /// Formats the replies of [`reads`]. The order of members and fields is unspecified.
-fn describe(kind: &str, replies: impl Iterator<Item = Value>) -> Result<String> {
-    let mut parts = Vec::new();
+fn describe(kind: &str, replies: impl Iterator<Item = Value>) -> Result<Vec<String>> {
+    let mut parts = vec![kind.to_string()];
     for reply in replies {
         ensure!(!matches!(reply, Value::Error(_)), "{}", text(&reply));
-        if let (Value::Array(items), "set" | "hash") = (&reply, kind) {
-            let elements = items.chunks(if kind == "hash" { 2 } else { 1 });
-            parts.extend(elements.map(|element| show(&Value::Array(element.into()))));
-            parts.sort();
-        } else {
-            parts.push(show(&reply));
+        let items = if let Value::Array(items) = reply { items } else { vec![reply] };
+        let elements = items.chunks(if kind == "hash" { 2 } else { 1 });
+        let join = |element: &[Value]| Vec::from_iter(element.iter().map(show)).join(" ");
+        let mut elements: Vec<String> = elements.map(join).collect();
+        if matches!(kind, "set" | "hash") {
+            elements.sort();
         }
+        parts.extend(elements);
     }
-    Ok(format!("{kind} {}", parts.join(" ")))
+    Ok(parts)
 }
 
-/// Fails with the first difference.
+/// Fails with the first key that differs, and the ends of its values.
 pub(super) fn check_equal(expected: &Content, found: &Content) -> Result<()> {
-    match expected.keys().chain(found.keys()).find(|key| expected.get(key) != found.get(key)) {
-        Some(key) => bail!("{key:?} is {:?}, not {:?}", found.get(key), expected.get(key)),
-        None => Ok(()),
-    }
+    let mut keys = expected.keys().chain(found.keys());
+    let Some(key) = keys.find(|key| expected.get(key) != found.get(key)) else { return Ok(()) };
+    let [expected, found] = [expected, found].map(|content| {
+        let value = format!("{:?}", content.get(key));
+        value.chars().skip(value.len().saturating_sub(300)).collect::<String>()
+    });
+    bail!("{key:?} is {found}, not {expected}")
 }

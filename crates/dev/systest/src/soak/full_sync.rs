@@ -2,7 +2,7 @@
 //! the measured end must stay under two milliseconds, and both must be equal in the end.
 
 use super::{LONGEST, StringWriter, longest_during, ours, poll, print_longest_pause};
-use crate::options::{Measured, Options};
+use crate::options::Options;
 use anyhow::{Result, ensure};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ fn full_sync(options: &Options) -> Result<()> {
     let program = ours(options).with("--enable-debug-command yes");
     // Each end gets a core; the writer shares that of the end which is not being measured.
     let (measured, other) = (on_server_core(|| program.start())?, program.start()?);
-    let is_primary = options.measured == Measured::Primary;
+    let is_primary = !options.measure_replica;
     let (primary, replica) = if is_primary { (measured, other) } else { (other, measured) };
     let mut writer = StringWriter::fill(primary.port, options, 32)?;
     let (paced, (took, of_primary, of_replica)) =

@@ -3,23 +3,18 @@
 //! Steps execute in order, so the dataset must match a prefix of them that includes all
 //! acknowledged steps. Each step must be atomic.
 
+use super::compare::{self, Content, DATABASES, check_equal};
 use super::rng::Rng;
-use anyhow::{Context, Result, bail, ensure};
-use std::collections::{BTreeMap, VecDeque};
+use anyhow::{Context, Result, ensure};
+use std::collections::VecDeque;
 use testkit::connection::{Address, Connection, text};
 use testkit::{Server, in_parallel, with_load};
 use wire::value::Value;
 
-/// The databases that are written to.
-const DATABASES: usize = 3;
 /// So many steps are sent at once, at the most.
 const DEPTH: usize = 24;
 /// A value that is written in several parts.
 const LARGE: usize = 100_000;
-
-/// What is under each key of each database: a text, the elements of a list, or the fields of a hash
-/// in order.
-type Data = BTreeMap<(usize, String), Vec<String>>;
 
 /// See the module's documentation.
 pub(super) struct Ledger {
@@ -27,8 +22,8 @@ pub(super) struct Ledger {
     rng: Rng,
     /// No two values are alike.
     number: u64,
-    /// What the acknowledged steps have made.
-    data: Data,
+    /// What the acknowledged steps have made: only the elements of each value.
+    data: Content,
     /// Sent, and not answered yet.
     sent: VecDeque<Step>,
     /// Writes that were acknowledged.
@@ -41,7 +36,7 @@ pub(super) struct Ledger {
 struct Step(Vec<Change>);
 
 struct Change {
-    db: usize,
+    db: u64,
     key: String,
     act: Act,
 }
@@ -58,7 +53,7 @@ impl Ledger {
     /// So many clients, each with keys of its own.
     pub(super) fn several(count: usize, rng: &mut Rng) -> Vec<Self> {
         let ledger = |writer| {
-            let (name, data, sent) = (format!("w{writer}"), Data::new(), VecDeque::new());
+            let (name, data, sent) = (format!("w{writer}"), Content::new(), VecDeque::new());
             Ledger { name, rng: rng.fork(), number: 0, data, sent, acknowledged: 0, unanswered: 0 }
         };
         (0..count).map(ledger).collect()
@@ -76,13 +71,15 @@ impl Ledger {
             }
             let mut refused = None;
             while let Some(step) = self.sent.front() {
-                let Some(refusal) = step.answer(&mut connection) else { return Ok(None) };
-                let step = self.sent.pop_front().context("it was there")?;
-                if refusal.is_none() {
+                let replies = step.lines().into_iter().map(|_| connection.reply());
+                let Ok(replies) = replies.collect::<Result<Vec<_>>>() else { return Ok(None) };
+                if let Some(error) = replies.iter().find(|reply| matches!(reply, Value::Error(_))) {
+                    refused.get_or_insert_with(|| text(error));
+                } else {
                     step.apply(&mut self.data)?;
                     self.acknowledged += step.0.len() as u64;
                 }
-                refused = refused.or(refusal);
+                self.sent.pop_front();
             }
             if refused.is_some() {
                 return Ok(refused);
@@ -91,14 +88,14 @@ impl Ledger {
     }
 
     /// Verifies and removes this client's keys from `found`, and updates the model to match.
-    fn settle(&mut self, found: &mut Data) -> Result<()> {
+    fn settle(&mut self, found: &mut Content) -> Result<()> {
         let ours = format!("{}:", self.name);
         let others = found.extract_if(.., |(_, key), _| key.starts_with(&ours));
-        let found: Data = others.collect();
-        let wrong = difference(&self.data, &found);
+        let found: Content = others.collect();
+        let difference = check_equal(&self.data, &found);
         while self.data != found {
             let Some(step) = self.sent.pop_front() else {
-                bail!("{} has after its last acknowledged write: {wrong}", self.name);
+                return difference.context("after the last acknowledged write");
             };
             step.apply(&mut self.data)?;
             self.unanswered += 1;
@@ -126,40 +123,26 @@ impl Ledger {
             _ => (['c', 't', 'l', 'h'][rng.below(4)], 20, Act::Delete),
         };
         let key = format!("{}:{kind}{}", self.name, rng.below(keys));
-        Change { db: rng.below(DATABASES), key, act }
+        Change { db: rng.below(DATABASES as usize) as u64, key, act }
     }
 }
 
 impl Step {
     fn lines(&self) -> Vec<String> {
-        let changes = self.0.iter().flat_map(|change| [change.select(), change.line()]);
+        let changes =
+            self.0.iter().flat_map(|change| [format!("SELECT {}", change.db), change.line()]);
         match self.0.len() {
             1 => changes.collect(),
             _ => ["MULTI".into()].into_iter().chain(changes).chain(["EXEC".into()]).collect(),
         }
     }
 
-    /// Takes the answers to its lines: a refusal, if there is one. None: the connection has ended.
-    fn answer(&self, connection: &mut Connection) -> Option<Option<String>> {
-        let mut refusal = None;
-        for _ in self.lines() {
-            let reply = connection.reply().ok()?;
-            let error = matches!(reply, Value::Error(_)).then(|| text(&reply));
-            refusal = refusal.or(error);
-        }
-        Some(refusal)
-    }
-
-    fn apply(&self, data: &mut Data) -> Result<()> {
+    fn apply(&self, data: &mut Content) -> Result<()> {
         self.0.iter().try_for_each(|change| change.apply(data))
     }
 }
 
 impl Change {
-    fn select(&self) -> String {
-        format!("SELECT {}", self.db)
-    }
-
     fn line(&self) -> String {
         let key = &self.key;
         match &self.act {
@@ -171,13 +154,9 @@ impl Change {
         }
     }
 
-    fn apply(&self, data: &mut Data) -> Result<()> {
+    fn apply(&self, data: &mut Content) -> Result<()> {
         let at = (self.db, self.key.clone());
-        if let Act::Delete = self.act {
-            data.remove(&at);
-            return Ok(());
-        }
-        let value = data.entry(at).or_default();
+        let value = data.entry(at.clone()).or_default();
         match &self.act {
             Act::Count => {
                 let count: u64 = value.first().map_or(Ok(0), |count| count.parse())?;
@@ -190,7 +169,7 @@ impl Change {
                 value.push(format!("{field} {new}"));
                 value.sort();
             }
-            Act::Delete => {}
+            Act::Delete => drop(data.remove(&at)),
         }
         Ok(())
     }
@@ -225,55 +204,12 @@ pub(super) fn write_and_kill(
 
 /// Compares what a server has with what it must have.
 pub(super) fn settle_all(ledgers: &mut [Ledger], at: Address) -> Result<()> {
-    let mut found = read(&mut Connection::open(at)?)?;
+    let mut found = compare::content(&mut Connection::open(at)?)?;
+    for parts in found.values_mut() {
+        // The model has no types and no expiry times.
+        *parts = parts[1..parts.len() - 1].to_vec();
+    }
     ledgers.iter_mut().try_for_each(|ledger| ledger.settle(&mut found))?;
     ensure!(found.is_empty(), "there are keys that nobody wrote: {:?}", found.keys());
     Ok(())
-}
-
-/// All that a server has.
-fn read(connection: &mut Connection) -> Result<Data> {
-    let mut data = Data::new();
-    for db in 0..DATABASES {
-        let keys = texts(&connection.pipeline(&[&format!("SELECT {db}"), "KEYS *"])?[1]);
-        let ask = |key: &String| {
-            // The letter behind a writer's name says what it is.
-            let kind = key.split(':').nth(1).and_then(|rest| rest.chars().next());
-            match kind {
-                Some('l') => format!("LRANGE {key} 0 -1"),
-                Some('h') => format!("HGETALL {key}"),
-                _ => format!("GET {key}"),
-            }
-        };
-        let values = connection.pipeline(&keys.iter().map(ask).collect::<Vec<_>>())?;
-        for (key, value) in keys.into_iter().zip(values) {
-            ensure!(!matches!(value, Value::Error(_)), "{key}: {}", text(&value));
-            let mut parts = texts(&value);
-            if key.contains(":h") {
-                parts = parts.chunks(2).map(|pair| pair.join(" ")).collect();
-                parts.sort();
-            }
-            data.insert((db, key), parts);
-        }
-    }
-    Ok(data)
-}
-
-fn texts(value: &Value) -> Vec<String> {
-    match value {
-        Value::Array(parts) => parts.iter().map(text).collect(),
-        one => vec![text(one)],
-    }
-}
-
-/// The first key that is not as it should be.
-fn difference(expected: &Data, found: &Data) -> String {
-    let all = expected.keys().chain(found.keys());
-    let differs = |key: &&(usize, String)| expected.get(*key) != found.get(*key);
-    let Some(key) = all.into_iter().find(differs) else { return "nothing else".into() };
-    let show = |data: &Data| {
-        let value = data.get(key).map_or("nothing".into(), |value| value.join(", "));
-        value.chars().rev().take(200).collect::<Vec<_>>().into_iter().rev().collect::<String>()
-    };
-    format!("{} in database {}: {}, not {}", key.1, key.0, show(found), show(expected))
 }

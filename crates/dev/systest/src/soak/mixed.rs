@@ -13,7 +13,6 @@ mod replace;
 mod security;
 
 use super::Options;
-use super::servers::FullSync;
 use anyhow::{Result, ensure};
 use cluster::Settings;
 use faults::Fault;
@@ -59,7 +58,7 @@ pub(crate) fn failovers(options: &Options) -> Result<()> {
     let mut rows = Vec::new();
     for (title, within, fault, node_timeout, shards) in cases.repeat(options.rounds as usize) {
         let name = format!("{title} ({} s)", node_timeout / 1000);
-        let settings = Settings { node_timeout, tls, lossless, ..Settings::DEFAULT };
+        let settings = Settings { node_timeout, tls, lossless };
         let nodes = vec![Program::Holdfast; shards];
         rows.push(Row { name, within, fault, settings, primaries: nodes.clone(), replicas: nodes });
     }
@@ -69,9 +68,9 @@ pub(crate) fn failovers(options: &Options) -> Result<()> {
 /// Clusters with Redis nodes, and clusters with Valkey nodes.
 pub(crate) fn with_peers(options: &Options) -> Result<()> {
     use Fault::{Handover, Hang, Kill, MoveSlots, Replace};
-    let settings = Settings { sync: FullSync::for_interop(options)?, ..Settings::DEFAULT };
-    let (ours, mut rows) = (Program::Holdfast, Vec::new());
+    let (ours, settings, mut rows) = (Program::Holdfast, Settings::DEFAULT, Vec::new());
     for peer in [Program::Redis, Program::Valkey] {
+        peer.locate()?;
         let (peer_first, ours_first) = ([peer, ours, peer], [ours, peer, ours]);
         let (all_peers, all_ours, one_ours) = ([peer; 3], [ours; 3], [ours, peer, peer]);
         let cases: [(_, _, _, _, &[Program]); _] = [

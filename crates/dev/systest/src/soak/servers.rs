@@ -1,7 +1,5 @@
 //! The directives that the servers of the long-running tests share.
 
-use crate::options::Options;
-use anyhow::Result;
 use testkit::{Program, ServerOptions};
 
 /// `repl-backlog-size`: more than is written during the test of a replication chain.
@@ -13,29 +11,6 @@ pub(super) fn server(program: Program) -> ServerOptions {
     let options = ServerOptions::new(program).no_sync_delay();
     let options = options.args(&["--protected-mode", "no", "--save", ""]);
     options.args(&["--repl-backlog-size", BACKLOG, "--repl-ping-replica-period", "3600"])
-}
-
-/// How primaries transfer a full sync.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum FullSync {
-    Diskless,
-    ByFile,
-}
-
-impl FullSync {
-    /// What the options select for a test with Redis and Valkey. Fails if either is missing.
-    pub(super) fn for_interop(options: &Options) -> Result<Self> {
-        for program in Program::ALL {
-            program.locate()?;
-        }
-        Ok(if options.by_file { FullSync::ByFile } else { FullSync::Diskless })
-    }
-
-    /// Like [`server`], with this kind of full sync.
-    pub(super) fn server(self, program: Program) -> ServerOptions {
-        let diskless = if self == FullSync::Diskless { "yes" } else { "no" };
-        server(program).args(&["--repl-diskless-sync", diskless])
-    }
 }
 
 /// The reason why `replica` cannot load a full sync from `primary`, if there is one.

@@ -1,11 +1,10 @@
 //! A client that writes strings to the current primary at a bounded rate.
 
 use anyhow::Result;
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::{self, JoinHandle, sleep};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread::{self, sleep};
 use std::time::Duration;
-use testkit::connection::Connection;
+use testkit::connection::{Connection, text};
 use testkit::try_wait_until;
 
 /// Between two rounds of commands.
@@ -15,90 +14,68 @@ const KEYS: u64 = 3000;
 /// The databases that are written to.
 pub(super) const DATABASES: u64 = 2;
 
-/// The thread that writes; ends when dropped.
-pub(super) struct Writer {
-    shared: Arc<Shared>,
-    thread: Option<JoinHandle<()>>,
-}
+/// Controls the thread that writes, which ends when this is dropped.
+pub(super) struct Writer(Arc<Mutex<State>>);
 
+/// Locked during a round.
 #[derive(Default)]
-struct Shared {
-    /// Where the primary is; 0 to rest.
-    port: AtomicU16,
-    /// It knows the commands of Valkey 9.1, and so does whoever follows it.
-    newer: AtomicBool,
-    /// Held during a round.
-    round: Mutex<()>,
-    /// Rounds that were answered.
-    rounds: AtomicU64,
-    ended: AtomicBool,
+struct State {
+    /// The primary's port; `None` while the writer is paused.
+    port: Option<u16>,
+    /// The primary and its replicas have the commands of Valkey 9.1.
+    newer: bool,
+    connection: Option<Connection>,
+    /// The rounds that were sent, and those without an error reply.
+    sent: u64,
+    accepted: u64,
 }
 
 impl Writer {
     /// Starts a paused writer.
     pub(super) fn start() -> Self {
-        let shared = Arc::new(Shared::default());
-        let held = Arc::clone(&shared);
-        Self { shared, thread: Some(thread::spawn(move || held.run())) }
+        let writer = Writer(Arc::default());
+        let state = Arc::downgrade(&writer.0);
+        thread::spawn(move || {
+            while let Some(writer) = state.upgrade().map(Writer) {
+                // The primary may be restarting, so the next round connects again.
+                let _ = writer.state().write_round();
+                sleep(PACE);
+            }
+        });
+        writer
     }
 
     /// Writes to this port from now on; whether also with the newest commands.
     pub(super) fn aim(&self, port: u16, newer: bool) {
-        self.shared.newer.store(newer, SeqCst);
-        self.shared.port.store(port, SeqCst);
+        let mut state = self.state();
+        *state = State { port: Some(port), newer, connection: None, ..*state };
     }
 
     /// Pauses the writer, and waits until no request is in flight.
     pub(super) fn rest(&self) {
-        self.shared.port.store(0, SeqCst);
-        drop(self.shared.round.lock().unwrap_or_else(PoisonError::into_inner));
+        self.state().port = None;
     }
 
     /// Waits until it has written some more.
     pub(super) fn go_on(&self) -> Result<()> {
-        let before = self.shared.rounds.load(SeqCst);
-        try_wait_until("the writer writes", || Ok(self.shared.rounds.load(SeqCst) > before + 20))
+        let before = self.state().accepted;
+        try_wait_until("the writer writes", || Ok(self.state().accepted > before + 20))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().expect("the writer does not panic")
     }
 }
 
-impl Drop for Writer {
-    fn drop(&mut self) {
-        self.shared.ended.store(true, SeqCst);
-        if let Some(thread) = self.thread.take() {
-            // It has nothing to say.
-            let _ = thread.join();
-        }
-    }
-}
-
-impl Shared {
-    fn run(&self) {
-        let mut open: Option<(u16, Connection)> = None;
-        let mut number = 0;
-        while !self.ended.load(SeqCst) {
-            let round = self.round.lock().unwrap_or_else(PoisonError::into_inner);
-            let port = self.port.load(SeqCst);
-            open = open.filter(|(to, _)| *to == port);
-            if port != 0 {
-                open = open
-                    .or_else(|| Connection::open(port).ok().map(|connection| (port, connection)));
-            }
-            if let Some((_, connection)) = &mut open {
-                // The primary may be restarting; unacknowledged writes may or may not have been
-                // applied.
-                match connection.pipeline(&lines(number, self.newer.load(SeqCst))) {
-                    Ok(replies) => {
-                        let refused =
-                            replies.iter().any(|r| testkit::connection::text(r).starts_with('-'));
-                        self.rounds.fetch_add(u64::from(!refused), SeqCst);
-                    }
-                    Err(_) => open = None,
-                }
-                number += 1;
-            }
-            drop(round);
-            sleep(PACE);
-        }
+impl State {
+    fn write_round(&mut self) -> Result<()> {
+        let Some(port) = self.port else { return Ok(()) };
+        let mut connection = self.connection.take().map_or_else(|| Connection::open(port), Ok)?;
+        self.sent += 1;
+        let replies = connection.pipeline(&lines(self.sent, self.newer))?;
+        self.accepted += u64::from(!replies.iter().any(|reply| text(reply).starts_with('-')));
+        self.connection = Some(connection);
+        Ok(())
     }
 }
 

@@ -1,7 +1,7 @@
 //! A local cluster that can mix Holdfast, Redis and Valkey nodes.
 
 use super::super::compare;
-use super::super::servers::FullSync;
+use super::super::servers::server;
 use super::security::Security;
 use crate::cluster_nodes;
 use crate::lan::{Host, Lan};
@@ -18,7 +18,6 @@ const ON_HOST_B: [usize; 2] = [0, 4];
 /// What all nodes of a cluster have in common.
 #[derive(Clone, Copy)]
 pub(in super::super) struct Settings {
-    pub(super) sync: FullSync,
     /// `cluster-node-timeout`, in milliseconds.
     pub(super) node_timeout: u16,
     /// The nodes use TLS and ACL users.
@@ -29,7 +28,7 @@ pub(in super::super) struct Settings {
 
 impl Settings {
     pub(in super::super) const DEFAULT: Self =
-        Settings { sync: FullSync::Diskless, node_timeout: 3000, tls: false, lossless: false };
+        Settings { node_timeout: 3000, tls: false, lossless: false };
 }
 
 /// One node of it.
@@ -86,8 +85,8 @@ impl Cluster {
 
     /// Starts a node that has not joined the cluster, and returns its index.
     pub(super) fn add(&mut self, program: Program) -> Result<usize> {
-        let Settings { sync, node_timeout, .. } = self.settings;
-        let options = sync.server(program).port(self.next).cluster_node(node_timeout.into());
+        let options =
+            server(program).port(self.next).cluster_node(self.settings.node_timeout.into());
         let mut options = options.args(&["--repl-ping-replica-period", "10"]);
         if let Some(security) = &self.security {
             options = security.apply(options);

@@ -97,6 +97,6 @@ fn read_server(server: &Server, shard: usize) -> Result<Content> {
     let mut connection = server.connect()?;
     let mut content = compare::content(&mut connection)?;
     let libraries = connection.show("FUNCTION LIST WITHCODE")?;
-    content.insert((0, format!("functions of shard {shard}")), libraries);
+    content.insert((0, format!("functions of shard {shard}")), vec![libraries]);
     Ok(content)
 }
