@@ -40,6 +40,15 @@ pub fn primary(servers: &[Server]) -> Result<usize> {
     Ok(shards[0].primary)
 }
 
+/// Makes the other servers replicas of the first, and waits until their links are up.
+pub fn form(servers: &[Server]) -> Result<()> {
+    let (ip, port) = (servers[0].address().0.ip(), servers[0].port);
+    for replica in &servers[1..] {
+        replica.query(&format!("REPLICAOF {ip} {port}"))?;
+    }
+    crate::eventually("the replicas are connected", || primary(servers).map(drop))
+}
+
 /// Waits until a replica has applied everything that its primary has written so far.
 pub fn wait_for_replica(primary: &Server, replica: &Server) -> Result<()> {
     let offset = |info: &str| -> Result<u64> {

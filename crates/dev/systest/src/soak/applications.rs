@@ -6,17 +6,19 @@
 //! be zero. Pub/sub messages may be lost around the kill. Finally, the packages' Lua scripts are
 //! run on both this server and Redis, and compared.
 
-mod deployment;
 mod rows;
-mod scripts;
 
 use super::Options;
+use super::mixed::cluster::{Cluster, Settings};
+use super::servers::server;
 use anyhow::{Context, Result, bail};
-use deployment::Deployment;
 use rows::{ALL, Application, FAULTS, NODE_PACKAGES, PYTHON_PACKAGES};
 use std::path::PathBuf;
 use std::process::Command;
-use testkit::{Script, npm, pip};
+use testkit::{Program, Script, checked_output, npm, pip};
+
+/// The name of the row that compares Lua scripts.
+const SCRIPTS: &str = "scripts of packages";
 
 /// Where packages are.
 struct Packages {
@@ -32,7 +34,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let node = npm::modules(&cache, &NODE_PACKAGES)?;
     let packages = Packages { node, python: pip::packages(&cache, &PYTHON_PACKAGES)? };
     let rows: Vec<_> = everywhere().filter(|(name, ..)| name.contains(&options.only)).collect();
-    let compares = scripts::NAME.contains(&options.only);
+    let compares = SCRIPTS.contains(&options.only);
     let Some(width) = rows.iter().map(|(name, ..)| name.len()).chain(compares.then_some(0)).max()
     else {
         bail!("there is no such program");
@@ -42,9 +44,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         if head.replace(program.metrics) != Some(program.metrics) {
             println!("{:<width$}{}", kind.name(), cells(program.metrics, str::to_string));
         }
-        let played = Deployment::start(kind, *in_cluster)
-            .and_then(|deployment| play(program, &packages, deployment));
-        match played {
+        match play(program, &packages, kind, *in_cluster) {
             Ok(said) => {
                 let show = |metric: &str| self::metric(&said, metric).unwrap_or_else(|| "-".into());
                 println!("{name:<width$}{}", cells(program.metrics, show));
@@ -58,9 +58,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
     }
     if compares {
-        match scripts::compare(kind, &packages) {
-            Ok(said) => println!("{}: {said}", scripts::NAME),
-            Err(error) => faults.push(format!("{}: {error:#}", scripts::NAME)),
+        match compare_scripts(kind, &packages) {
+            Ok(said) => println!("{}: {said}", SCRIPTS),
+            Err(error) => faults.push(format!("{}: {error:#}", SCRIPTS)),
         }
     }
     super::report(&faults)
@@ -78,20 +78,56 @@ fn everywhere() -> impl Iterator<Item = (String, &'static Application, bool)> {
 }
 
 /// Runs an application while a primary is killed, and returns its line of metrics.
-fn play(program: &Application, packages: &Packages, mut deployment: Deployment) -> Result<String> {
+fn play(
+    program: &Application,
+    packages: &Packages,
+    kind: Program,
+    in_cluster: bool,
+) -> Result<String> {
     let (file, more) = program.command.split_first().context("it has a file")?;
     let mut command = interpreter(file);
     command.env("NODE_PATH", &packages.node).env("PYTHONPATH", &packages.python);
     command.arg(testkit::tree::root().join("crates/holdfast/tests/programs").join(file));
-    command.args([&deployment.port().to_string(), deployment.name()]).args(more);
-    let mut script = Script::start(&mut command)?;
-    script.line("working")?;
-    deployment.kill();
+    let mut start = |port: u16, topology: &str| {
+        let script = Script::start(command.args([&port.to_string(), topology]).args(more))?;
+        script.line("working").map(|_| script)
+    };
+    let finish = |mut script: Script| {
+        script.line("back")?;
+        script.send_line("well")?;
+        script.line("figures")
+    };
+    if !in_cluster {
+        // Most applications need their data after a kill.
+        let mut server = server(kind).args(&["--appendonly", "yes"]).try_start()?;
+        let mut script = start(server.port, "single")?;
+        server.process.kill();
+        script.send_line("killed")?;
+        server.try_restart()?;
+        return finish(script);
+    }
+    let mut cluster = Cluster::start(Settings::DEFAULT, &[kind; 3], &[kind; 3], None)?;
+    let mut script = start(cluster.port(0), "cluster")?;
+    cluster.nodes[0].server.process.kill();
     script.send_line("killed")?;
-    deployment.restart()?;
-    script.line("back")?;
-    script.send_line("well")?;
-    script.line("figures")
+    // Before the failover, a Redis node would return as an empty primary.
+    cluster.promoted(3)?;
+    cluster.restart(0)?;
+    cluster.settle()?;
+    finish(script)
+}
+
+/// Runs the packages' Lua scripts on Redis and on this program with scripts.py, which reports any
+/// differences. Returns its summary.
+fn compare_scripts(program: Program, packages: &Packages) -> Result<String> {
+    let servers = [server(Program::Redis).try_start()?, server(program).try_start()?];
+    let mut command = python();
+    command.arg(testkit::tree::root().join("crates/dev/systest/src/soak/applications/scripts.py"));
+    command.args(servers.iter().map(|server| server.port.to_string()));
+    command.args([&packages.node, &packages.python]);
+    // Where Debian puts Sidekiq and php-redis.
+    command.args(["/usr/share/rubygems-integration/all/gems", "/usr/lib/php"]);
+    Ok(checked_output(&mut command)?.lines().last().unwrap_or_default().to_string())
 }
 
 /// What runs a program.

@@ -96,14 +96,6 @@ impl Fault {
     }
 }
 
-/// What came of one fault.
-struct Outcome {
-    survived: bool,
-    /// The longest time without a write, and how many acknowledged ones are missing.
-    gap: Duration,
-    lost: usize,
-}
-
 /// Runs the cases that match `--only`: the faults first, then the virtual IP.
 pub(crate) fn run(options: &super::Options) -> Result<()> {
     let only = options.only.as_str();
@@ -126,36 +118,20 @@ fn survive(only: &str) -> Result<()> {
     ensure!(!cases.is_empty(), "there is no such row");
     println!("{:<21} {:<24} {:<9} {:>11} {:>5}", "layout", "fault", "survives", "no write", "lost");
     let next = AtomicUsize::new(0);
-    let wrong = in_parallel(0..AT_ONCE, |_| {
-        let share = std::iter::from_fn(|| cases.get(next.fetch_add(1, Relaxed)));
-        Ok(share.filter(|(layout, fault)| !shown(layout, *fault)).count())
+    let failures = in_parallel(0..AT_ONCE, |_| {
+        let mut failures = Vec::new();
+        while let Some((layout, fault)) = cases.get(next.fetch_add(1, Relaxed)) {
+            let name = format!("{:<21} {:<24}", layout.name, fault.name());
+            failures
+                .extend(play(layout, *fault, &name).err().map(|error| format!("{name} {error:#}")));
+        }
+        Ok(failures)
     })?;
-    let wrong: usize = wrong.iter().sum();
-    ensure!(wrong == 0, "{wrong} rows are not as docs/guarantees.md says");
-    Ok(())
+    super::report(&failures.concat())
 }
 
-/// Runs and prints one case, and returns whether the result was as expected.
-fn shown(layout: &'static Layout, fault: Fault) -> bool {
-    let name = format!("{:<21} {:<24}", layout.name, fault.name());
-    match play(layout, fault) {
-        Ok(Outcome { survived, gap, lost }) => {
-            let as_said = survived != layout.fatal.contains(&fault);
-            let word = if survived { "yes" } else { "no" };
-            let gap = if survived { format!("{:.1} s", gap.as_secs_f64()) } else { "-".into() };
-            let note = if as_said { "" } else { "  <- not as documented" };
-            println!("{name} {word:<9} {gap:>11} {lost:>5}{note}");
-            as_said
-        }
-        Err(error) => {
-            println!("{name} {error:#}");
-            false
-        }
-    }
-}
-
-/// A fault from its beginning until all is well again.
-fn play(layout: &'static Layout, fault: Fault) -> Result<Outcome> {
+/// Runs a fault until all is well again, and prints its row. Fails unless it is as documented.
+fn play(layout: &'static Layout, fault: Fault, name: &str) -> Result<()> {
     let mut deployment = Deployment::start(layout, |_| Ok(()))?;
     deployment.settle()?;
     let sentinels = layout.sentinels.iter().map(|host| deployment.address(*host, SENTINEL));
@@ -186,5 +162,9 @@ fn play(layout: &'static Layout, fault: Fault) -> Result<Outcome> {
     })?;
     let lost = history.count_lost(&mut deployment.connect(primary, SERVER)?)?;
     let survived = history.has_write_in(period.end - LAST..period.end);
-    Ok(Outcome { survived, gap: history.longest_outage(period), lost })
+    let outage = format!("{:.1} s", history.longest_outage(period).as_secs_f64());
+    let (word, outage) = if survived { ("yes", &*outage) } else { ("no", "-") };
+    println!("{name} {word:<9} {outage:>11} {lost:>5}");
+    ensure!(survived != layout.fatal.contains(&fault), "is not as docs/guarantees.md says");
+    Ok(())
 }

@@ -14,10 +14,9 @@ mod faults;
 
 use super::Options;
 use super::rng::Rng;
-use crate::lan::Lan;
 use anyhow::{Context, Result, ensure};
 use clients::Outcome;
-use deployment::{Deployment, HOSTS, Layout, TEST_HOST, Timing, Topology};
+use deployment::{Deployment, Layout, Timing, Topology};
 use faults::Fault;
 use testkit::in_parallel;
 use testkit::measured::median;
@@ -45,7 +44,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut failures = Vec::new();
     for all in [&mut lossless, &mut control] {
         let errors = in_parallel(all.iter_mut(), |series| {
-            Ok(series.run().err().map(|error| format!("{}: {error:#}", series.layout.name())))
+            let result = Deployment::run(series.layout, |deployment| series.run_rounds(deployment));
+            Ok(result.err().map(|error| format!("{}: {error:#}", series.layout.name())))
         })?;
         print_table(all);
         failures.extend(errors.into_iter().flatten());
@@ -63,7 +63,7 @@ fn plan(options: &Options, lossless: bool, rng: &mut Rng) -> Vec<Series> {
             let name = format!("{}: {}", layout.name(), fault.name());
             Row { name, fault, outcomes: Vec::new() }
         };
-        let faults = Fault::ALL.into_iter().filter(|fault| fault.applies_to(layout));
+        let faults = Fault::all_for(layout).into_iter();
         let rows: Vec<Row> =
             faults.map(row).filter(|row| row.name.contains(&options.only)).collect();
         // Forked for every topology, so that `--only` does not change the others' numbers.
@@ -82,15 +82,6 @@ fn plan(options: &Options, lossless: bool, rng: &mut Rng) -> Vec<Series> {
 }
 
 impl Series {
-    fn run(&mut self) -> Result<()> {
-        let lan = Lan::of(&HOSTS)?;
-        let mut deployment = Deployment::start(&lan, self.layout)?;
-        lan.inside(TEST_HOST, || {
-            let result = deployment.form().and_then(|()| self.run_rounds(&mut deployment));
-            result.inspect_err(|_| println!("{}", deployment.diagnostics()))
-        })
-    }
-
     fn run_rounds(&mut self, deployment: &mut Deployment<'_>) -> Result<()> {
         for round in 1..=self.rounds {
             let index = (round as usize - 1) % self.rows.len();

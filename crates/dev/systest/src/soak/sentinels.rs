@@ -5,16 +5,15 @@
 //! A killed server restarts with its old configuration, as under a service manager, and the
 //! Sentinels make it a replica. Holdfast must stay within [`Fault::target`].
 
-mod group;
-
 use super::Options;
+use super::servers::server;
 use anyhow::{Context, Result, ensure};
-use group::Group;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::measured::median;
-use testkit::{Program, Writers, sentinel};
+use testkit::sentinel::{self, NAME};
+use testkit::{Program, Server, ServerOptions, Writers, eventually, lossless, replication};
 
 /// The programs under test, and their names in the table.
 const PROGRAMS: [(Program, &str); 2] =
@@ -46,14 +45,6 @@ impl Fault {
         }
     }
 
-    /// The number of rounds for this fault.
-    fn rounds(self, rounds: u32) -> u32 {
-        match self {
-            Fault::Stop => rounds.div_ceil(4),
-            _ => rounds,
-        }
-    }
-
     /// The maximum write outage in seconds, and whether writes may be lost.
     fn target(self, lossless: bool) -> (f64, bool) {
         match self {
@@ -78,7 +69,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     println!("{:<17}{:>7}{head}", "no writes after", "times");
     let mut misses = Vec::new();
     for fault in faults {
-        let rounds = fault.rounds(options.rounds);
+        let rounds = options.rounds.div_ceil(if fault == Fault::Stop { 4 } else { 1 });
         let mut row = format!("{:<17}{rounds:>7}", fault.name());
         for (program, _) in PROGRAMS {
             let lossless = options.lossless && program == Program::Holdfast;
@@ -112,8 +103,8 @@ fn play(program: Program, lossless: bool, fault: Fault, rounds: u32) -> Result<(
 /// The longest time without a write, and how many were lost.
 fn once(group: &mut Group, fault: Fault) -> Result<(Duration, usize)> {
     let old = group.settle()?;
-    group.at(old)?.connect()?.ask("FLUSHALL")?;
-    let sentinels = group.sentinels();
+    group.servers[old].query("FLUSHALL")?;
+    let sentinels: Vec<_> = group.sentinels.iter().map(Server::address).collect();
     let connect = |address| Connection::with_timeout(REPLY_TIMEOUT, address);
     let writers = Writers {
         count: 4,
@@ -125,15 +116,23 @@ fn once(group: &mut Group, fault: Fault) -> Result<(Duration, usize)> {
         history.wait_for_writes(WRITES)?;
         let began = Instant::now();
         match fault {
-            Fault::Kill => group.at(old)?.process.kill(),
-            Fault::Stop => group.at(old)?.process.signal(Signal::STOP),
-            Fault::HandOver => group.hand_over()?,
+            Fault::Kill => group.servers[old].process.kill(),
+            Fault::Stop => group.servers[old].process.signal(Signal::STOP),
+            Fault::HandOver => eventually("a manual failover begins", || {
+                group.sentinels[0].query(&format!("SENTINEL FAILOVER {NAME}")).map(drop)
+            })?,
         }
-        group.replaced(old)?;
+        for sentinel in &group.sentinels {
+            eventually("the Sentinel names another primary", || {
+                let named = sentinel::primary_address(&mut sentinel.connect()?)?;
+                ensure!(named != group.servers[old].address(), "it names {named:?}");
+                Ok(())
+            })?;
+        }
         history.wait_for_writes(WRITES)?;
         match fault {
-            Fault::Kill => group.at(old)?.try_restart()?,
-            Fault::Stop => group.at(old)?.process.signal(Signal::CONT),
+            Fault::Kill => group.servers[old].try_restart()?,
+            Fault::Stop => group.servers[old].process.signal(Signal::CONT),
             Fault::HandOver => {}
         }
         // Whoever still writes to the old primary learns of the new one by now.
@@ -141,6 +140,48 @@ fn once(group: &mut Group, fault: Fault) -> Result<(Duration, usize)> {
         history.wait_for_writes(WRITES)?;
         Ok((primary, began..Instant::now()))
     })?;
-    let lost = history.count_lost(&mut Connection::open(primary)?)?;
+    let lost = history.count_lost(&mut group.servers[primary].connect()?)?;
     Ok((history.longest_outage(period), lost))
+}
+
+/// A primary with two replicas, and three Sentinels.
+struct Group {
+    servers: Vec<Server>,
+    sentinels: Vec<Server>,
+    is_lossless: bool,
+}
+
+impl Group {
+    /// Starts a group without data. In lossless mode, the Sentinels are the witnesses.
+    fn start(program: Program, is_lossless: bool) -> Result<Self> {
+        // The shared options disable replication PINGs, which keep idle links alive.
+        let start = |_| server(program).args(&["--repl-ping-replica-period", "10"]).try_start();
+        let servers: Vec<Server> = (0..3).map(start).collect::<Result<_>>()?;
+        // A Sentinel asks for a primary's replicas only every ten seconds.
+        replication::form(&servers)?;
+        let config = format!(
+            "sentinel monitor {NAME} 127.0.0.1 {} 2\n\
+             sentinel down-after-milliseconds {NAME} 3000\n\
+             sentinel failover-timeout {NAME} 10000",
+            servers[0].port
+        );
+        let start = |_| ServerOptions::new(program).sentinel(&config).try_start();
+        let sentinels: Vec<Server> = (0..3).map(start).collect::<Result<_>>()?;
+        if is_lossless {
+            lossless::enable(&servers[0], &sentinels)?;
+        }
+        Ok(Group { servers, sentinels, is_lossless })
+    }
+
+    /// Waits until all servers and Sentinels agree on the primary, and returns its index.
+    fn settle(&self) -> Result<usize> {
+        eventually("the group recovers", || {
+            let primary = replication::primary(&self.servers)?;
+            sentinel::check_agreement(&self.sentinels, &self.servers[primary], 2)?;
+            if self.is_lossless {
+                lossless::check_complete(&self.servers)?;
+            }
+            Ok(primary)
+        })
+    }
 }

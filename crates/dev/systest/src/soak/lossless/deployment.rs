@@ -1,6 +1,4 @@
 //! The processes of one topology on their hosts.
-//!
-//! Except for [`Deployment::start`], everything runs on [`TEST_HOST`], which no fault isolates.
 
 use crate::lan::{Host, Lan};
 use anyhow::{Result, ensure};
@@ -15,7 +13,8 @@ use testkit::{
 
 /// Server `n` of the tested shard runs on host `n`.
 pub(super) const HOSTS: [Host; 4] = [Host::A, Host::B, Host::C, Host::D];
-pub(super) const TEST_HOST: Host = Host::D;
+/// The host of the test itself, which no fault isolates.
+const TEST_HOST: Host = Host::D;
 /// The password of all servers and Sentinels.
 pub(super) const PASSWORD: &str = "secret";
 /// The prefix of all keys. It hashes to slot 3300, which the tested shard of a cluster owns.
@@ -101,21 +100,24 @@ pub(super) struct Deployment<'a> {
     pub(super) servers: Vec<Server>,
     /// The Sentinels, or the primaries of the other shards.
     others: Vec<Server>,
-    /// Reserved ports for `others`.
-    spare_ports: Vec<u16>,
+    /// The first of the reserved ports.
+    first_port: u16,
 }
 
-impl<'a> Deployment<'a> {
-    /// Starts the servers. Ports can only be reserved outside the namespaces.
-    pub(super) fn start(lan: &'a Lan, layout: Layout) -> Result<Self> {
-        let spare_ports = (0..3).map(|_| ports::reserve()).collect();
+impl Deployment<'_> {
+    /// Sets up a layout, and runs `work` on [`TEST_HOST`]. Prints diagnostics after a failure.
+    pub(super) fn run<T: Send>(
+        layout: Layout,
+        work: impl FnOnce(&mut Deployment<'_>) -> Result<T> + Send,
+    ) -> Result<T> {
+        // Ports can only be reserved outside the namespaces.
+        let (lan, first_port) = (&Lan::of(&HOSTS)?, ports::reserve_range(6));
         let mut deployment =
-            Deployment { lan, layout, servers: Vec::new(), others: Vec::new(), spare_ports };
-        for host in HOSTS.into_iter().take(layout.topology.copies()) {
-            let server = deployment.spawn(host, ports::reserve(), deployment.server_options())?;
-            deployment.servers.push(server);
-        }
-        Ok(deployment)
+            Deployment { lan, layout, servers: Vec::new(), others: Vec::new(), first_port };
+        lan.inside(TEST_HOST, || {
+            let result = deployment.form().and_then(|()| work(&mut deployment));
+            result.inspect_err(|_| println!("{}", deployment.diagnostics()))
+        })
     }
 
     /// Every directive is in the file, since arguments would override what CONFIG REWRITE saves.
@@ -134,25 +136,25 @@ impl<'a> Deployment<'a> {
         ServerOptions::new(Program::Holdfast).config(&config)
     }
 
-    fn spawn(&self, host: Host, port: u16, options: ServerOptions) -> Result<Server> {
+    fn spawn(&self, host: Host, options: ServerOptions) -> Result<Server> {
+        let port = self.first_port + self.processes().count() as u16;
         let options = options.port(port).bind(self.lan.address(host).parse()?);
         let options = options.client_password(PASSWORD).reply_timeout(REPLY_TIMEOUT);
         let options = if self.layout.tls { options.tls() } else { options };
         self.lan.inside(host, || options.try_start())
     }
 
-    /// Connects the servers to each other, starts the other processes, and enables the mode.
-    pub(super) fn form(&mut self) -> Result<()> {
+    /// Starts all processes, connects them to each other, and enables the mode.
+    fn form(&mut self) -> Result<()> {
+        for host in &HOSTS[..self.layout.topology.copies()] {
+            self.servers.push(self.spawn(*host, self.server_options())?);
+        }
         if self.layout.topology == Topology::Cluster {
             self.form_cluster()?;
         } else {
-            let Address(primary) = self.servers[0].address();
-            for replica in &self.servers[1..] {
-                replica.query(&format!("REPLICAOF {} {}", primary.ip(), primary.port()))?;
-            }
+            // A Sentinel asks for a primary's replicas only every ten seconds.
+            replication::form(&self.servers)?;
         }
-        // A Sentinel asks for a primary's replicas only every ten seconds.
-        eventually("the replicas are connected", || replication::primary(&self.servers))?;
         if self.layout.topology.has_sentinels() {
             self.start_sentinels()?;
         }
@@ -163,14 +165,15 @@ impl<'a> Deployment<'a> {
     }
 
     fn form_cluster(&mut self) -> Result<()> {
-        for (index, host) in [Host::C, Host::D].into_iter().enumerate() {
-            let server = self.spawn(host, self.spare_ports[index], self.server_options())?;
-            self.others.push(server);
+        for host in [Host::C, Host::D] {
+            self.others.push(self.spawn(host, self.server_options())?);
         }
         let nodes = [&self.servers[0], &self.others[0], &self.others[1], &self.servers[1]];
         cluster::form(&nodes, 3)?;
         cluster::replicate(&self.servers[1], &self.servers[0])?;
-        eventually("the cluster has formed", || self.check_cluster(0))
+        eventually("the cluster has formed", || {
+            self.check_cluster(replication::primary(&self.servers)?)
+        })
     }
 
     fn start_sentinels(&mut self) -> Result<()> {
@@ -186,10 +189,9 @@ impl<'a> Deployment<'a> {
             config += &format!("sentinel down-after-milliseconds {NAME} {TIMEOUT_MS}\n");
             config += &format!("sentinel failover-timeout {NAME} 3000");
         }
-        for (host, port) in HOSTS.into_iter().zip(self.spare_ports.clone()) {
+        for host in &HOSTS[..3] {
             let options = ServerOptions::new(Program::Holdfast).sentinel(&config);
-            let sentinel = self.spawn(host, port, options)?;
-            self.others.push(sentinel);
+            self.others.push(self.spawn(*host, options)?);
         }
         Ok(())
     }
@@ -212,10 +214,7 @@ impl<'a> Deployment<'a> {
 
     /// The primary of a cluster's last shard.
     pub(super) fn other_shard(&self) -> Option<Address> {
-        self.others
-            .last()
-            .filter(|_| self.layout.topology == Topology::Cluster)
-            .map(Server::address)
+        (self.layout.topology == Topology::Cluster).then(|| self.others[1].address())
     }
 
     fn processes(&self) -> impl Iterator<Item = &Server> {

@@ -3,10 +3,9 @@
 //! Each fault is measured by clients on the servers' hosts, by one behind a proxy port and, in a
 //! cluster, by one of another shard. Disturbances that must not cause a failover are tried too.
 
-use super::clients::{self, Clients, Link};
-use super::deployment::{Deployment, HASH_TAG, HOSTS, Layout, TEST_HOST, Timing, Topology};
-use super::faults::{self, Fault, WRITES};
-use crate::lan::Lan;
+use super::clients::Link;
+use super::deployment::{Deployment, HASH_TAG, Layout, Timing, Topology};
+use super::faults::{self, Fault};
 use crate::options::Options;
 use crate::soak::rng::Rng;
 use anyhow::{Context, Result, ensure};
@@ -14,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use testkit::connection::{Address, check_field};
-use testkit::{Server, eventually, with_load};
+use testkit::{eventually, with_load};
 use wire::value::Value;
 
 const DEFAULT_LEASE_MS: u32 = 1000;
@@ -33,13 +32,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         for topology in [Topology::Cluster, Topology::Sentinel] {
             let timing = Timing::Default { lease_ms };
             let layout = Layout { topology, timing, lossless: true, tls: options.tls };
-            let lan = Lan::of(&HOSTS)?;
-            let mut deployment = Deployment::start(&lan, layout)?;
-            misses.extend(lan.inside(TEST_HOST, || {
-                let result = deployment
-                    .form()
-                    .and_then(|()| run_rows(&mut deployment, lease_ms, options, &mut rng));
-                result.inspect_err(|_| println!("{}", deployment.diagnostics()))
+            misses.extend(Deployment::run(layout, |deployment| {
+                run_rows(deployment, lease_ms, options, &mut rng)
             })?);
         }
     }
@@ -71,17 +65,26 @@ fn run_rows(
             misses.push(name);
         }
     }
-    for disturbance in Disturbance::ALL {
-        let Some(name) = name(disturbance.name()) else { continue };
+    for fault in [Fault::LongCommand, Fault::PartitionedReplica, Fault::FlappingLink] {
+        let Some(name) = name(fault.name()) else { continue };
         number += 1;
-        let failovers = disturbance.count_failovers(deployment, number);
-        let failovers = failovers.with_context(|| name.clone())?;
+        let primary = settle(deployment)?;
+        let before = term(deployment)?;
+        let outcome =
+            faults::observe(deployment, fault, primary, number, rng).context(name.clone())?;
+        ensure!(outcome.is_clean(), "{name}: {outcome:?}");
+        let failovers = term(deployment)? - before;
         println!("{name:<42}  failovers: {failovers}");
-        if failovers > u64::from(disturbance == Disturbance::FlappingLink) {
+        if failovers > u64::from(fault == Fault::FlappingLink) {
             misses.push(name);
         }
     }
     Ok(misses)
+}
+
+/// The term of the current primary.
+fn term(deployment: &Deployment<'_>) -> Result<u64> {
+    Ok(deployment.servers[deployment.settle()?].connect()?.info("lossless_term")?.parse()?)
 }
 
 /// The faults, with the limits of the median and the worst downtime in seconds.
@@ -137,21 +140,15 @@ impl Row {
         // A proxy waits for a write that it has sent, so a short lease does not help it.
         is_quick(if is_planned { &self.proxied } else { &self.direct })
             && (!is_planned || self.proxy_errors == 0)
-            && self
-                .other_shard
-                .as_ref()
-                .is_none_or(|other| other.errors == 0 && other.wait <= UNAFFECTED)
+            && self.other_shard.is_none_or(|other| other.errors == 0 && other.wait <= UNAFFECTED)
     }
 
     fn cells(&self) -> String {
         let times = |of: &[f64]| format!("{:>6.3}  {:>6.3}", quantile(of, 0.5), quantile(of, 1.0));
         let (direct, proxied) = (times(&self.direct), times(&self.proxied));
-        let other = self
-            .other_shard
-            .as_ref()
-            .map(|other| format!("{:.3}, {} errors", other.wait, other.errors));
-        let (rounds, errors, other) =
-            (self.direct.len(), self.proxy_errors, other.unwrap_or_default());
+        let show = |other: Probe| format!("{:.3}, {} errors", other.wait, other.errors);
+        let other = self.other_shard.map(show).unwrap_or_default();
+        let (rounds, errors) = (self.direct.len(), self.proxy_errors);
         format!("{rounds:>6}  {direct}         {proxied}  {errors:>6}  {other}")
     }
 }
@@ -176,7 +173,7 @@ fn settle(deployment: &Deployment<'_>) -> Result<usize> {
 }
 
 /// What a client has met that writes to one address.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 struct Probe {
     wait: f64,
     /// Error replies and lost connections.
@@ -197,60 +194,5 @@ impl Probe {
             sleep(Duration::from_millis(2));
         }
         probe
-    }
-}
-
-/// Something that a primary must outlast.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Disturbance {
-    LongCommand,
-    PartitionedReplica,
-    /// The primary's host is unplugged again and again, which may cause one failover.
-    FlappingLink,
-}
-
-impl Disturbance {
-    const ALL: [Self; 3] = [Self::LongCommand, Self::PartitionedReplica, Self::FlappingLink];
-
-    fn name(self) -> &'static str {
-        match self {
-            Self::LongCommand => "10 s command",
-            Self::PartitionedReplica => "partitioned replica",
-            Self::FlappingLink => "flapping link",
-        }
-    }
-
-    fn count_failovers(self, deployment: &Deployment<'_>, number: u32) -> Result<u64> {
-        let term = |index: usize| -> Result<u64> {
-            Ok(deployment.servers[index].connect()?.info("lossless_term")?.parse()?)
-        };
-        let primary = settle(deployment)?;
-        let before = term(primary)?;
-        let addresses: Vec<_> = deployment.servers.iter().map(Server::address).collect();
-        let history = clients::during(deployment.lan, &addresses, number, |clients: &Clients| {
-            clients.wait_for_writes(WRITES)?;
-            self.inject(deployment, primary)?;
-            clients.wait_for_writes(WRITES)
-        })?;
-        let primary = deployment.settle()?;
-        let outcome = history.check(&deployment.servers[primary])?;
-        ensure!(outcome.is_clean(), "{outcome:?}");
-        Ok(term(primary)? - before)
-    }
-
-    fn inject(self, deployment: &Deployment<'_>, primary: usize) -> Result<()> {
-        let unplug = |index: usize, ms: u64| {
-            deployment.lan.unplug(HOSTS[index])?;
-            sleep(Duration::from_millis(ms));
-            deployment.lan.plug(HOSTS[index])
-        };
-        match self {
-            Self::LongCommand => deployment.servers[primary].query("DEBUG SLEEP 10").map(drop),
-            Self::PartitionedReplica => unplug((primary + 1) % deployment.servers.len(), 5000),
-            Self::FlappingLink => [300, 700, 1500].repeat(4).into_iter().try_for_each(|ms| {
-                sleep(Duration::from_millis(500));
-                unplug(primary, ms)
-            }),
-        }
     }
 }

@@ -11,13 +11,13 @@ use testkit::connection::check_field;
 use testkit::{Server, eventually};
 
 /// Enough acknowledged writes to show that a primary is serving.
-pub(super) const WRITES: usize = 50;
+const WRITES: usize = 50;
 /// Longer than a primary waits for a silent replica before it tries to remove it.
 const CUT: Duration = Duration::from_millis(1500);
 /// Long enough for the cluster or the Sentinels to attempt a failover.
 const FAILOVER_ATTEMPT: Duration = Duration::from_secs(3);
 
-/// What happens to the primary.
+/// What happens to the primary. The last three only disturb it, and it must keep its role.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
     /// It is killed, and restarted after the failover.
@@ -38,6 +38,10 @@ pub(super) enum Fault {
     Restart,
     /// The same, without its files.
     RestartEmpty,
+    LongCommand,
+    PartitionedReplica,
+    /// Its host is unplugged again and again, which may cause one failover.
+    FlappingLink,
 }
 
 /// What the servers keep on disk.
@@ -50,18 +54,6 @@ enum Persistence {
 }
 
 impl Fault {
-    pub(super) const ALL: [Self; 9] = [
-        Self::Kill,
-        Self::Terminate,
-        Self::HostLoss,
-        Self::Stop,
-        Self::Partition,
-        Self::CutWithMinReplicas,
-        Self::CutWithFsync,
-        Self::Restart,
-        Self::RestartEmpty,
-    ];
-
     /// The name in tables and in `--only`.
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -74,21 +66,27 @@ impl Fault {
             Self::CutWithFsync => "link cut and kill, appendfsync always",
             Self::Restart => "restart with files",
             Self::RestartEmpty => "restart without files",
+            Self::LongCommand => "10 s command",
+            Self::PartitionedReplica => "partitioned replica",
+            Self::FlappingLink => "flapping link",
         }
     }
 
-    /// Whether a layout is tested with this fault. The control has those that always lose writes
+    /// The faults of a layout's durability test. The control has those that always lose writes
     /// with asynchronous replication.
-    pub(super) fn applies_to(self, layout: Layout) -> bool {
-        let Layout { topology, lossless, .. } = layout;
-        match self {
-            Self::Kill | Self::Terminate | Self::HostLoss | Self::Stop => {
-                lossless && topology.has_failover()
-            }
-            Self::Partition => topology.has_failover(),
-            Self::CutWithMinReplicas | Self::CutWithFsync => lossless || topology.copies() == 2,
-            Self::Restart | Self::RestartEmpty => lossless,
+    pub(super) fn all_for(Layout { topology, lossless, .. }: Layout) -> Vec<Self> {
+        let mut faults = Vec::new();
+        if lossless && topology.has_failover() {
+            faults.extend([Self::Kill, Self::Terminate, Self::HostLoss, Self::Stop]);
         }
+        faults.extend(topology.has_failover().then_some(Self::Partition));
+        if lossless || topology.copies() == 2 {
+            faults.extend([Self::CutWithMinReplicas, Self::CutWithFsync]);
+        }
+        if lossless {
+            faults.extend([Self::Restart, Self::RestartEmpty]);
+        }
+        faults
     }
 
     fn persistence(self, rng: &mut Rng) -> Persistence {
@@ -184,7 +182,19 @@ fn inject(
         deployment.wait_for_successor(primary)?;
         clients.wait_for_writes(WRITES)
     };
+    let lan = deployment.lan;
+    let unplug = |index: usize, ms: u64| {
+        lan.unplug(HOSTS[index])?;
+        sleep(Duration::from_millis(ms));
+        lan.plug(HOSTS[index])
+    };
     match fault {
+        Fault::LongCommand => deployment.servers[primary].query("DEBUG SLEEP 10").map(drop),
+        Fault::PartitionedReplica => unplug((primary + 1) % deployment.servers.len(), 5000),
+        Fault::FlappingLink => [300, 700, 1500].repeat(4).into_iter().try_for_each(|ms| {
+            sleep(Duration::from_millis(500));
+            unplug(primary, ms)
+        }),
         Fault::Kill => {
             deployment.servers[primary].process.kill();
             wait_for_failover(deployment)?;
@@ -204,17 +214,17 @@ fn inject(
             result
         }
         Fault::Partition => {
-            deployment.lan.unplug(HOSTS[primary])?;
+            lan.unplug(HOSTS[primary])?;
             let result = wait_for_failover(deployment);
-            deployment.lan.plug(HOSTS[primary]).and(result)
+            lan.plug(HOSTS[primary]).and(result)
         }
         Fault::CutWithMinReplicas | Fault::CutWithFsync => {
             let copies = deployment.servers.len();
             let replica = (primary + 1 + rng.below(copies - 1)) % copies;
             let link = [HOSTS[primary], HOSTS[replica]];
-            deployment.lan.part(link)?;
+            lan.part(link)?;
             let result = kill_behind_cut(deployment, fault, [primary, replica], clients);
-            deployment.lan.join(link).and(result)?;
+            lan.join(link).and(result)?;
             deployment.restart(primary)
         }
         Fault::Restart | Fault::RestartEmpty => {
