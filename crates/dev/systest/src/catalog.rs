@@ -35,7 +35,7 @@ const LONG_RUNS: &[Row] = &[
     ("latency/many-clients", 3, many_clients::run,
         "no wait exceeds 5 ms while 10,000 clients connect and disconnect"),
     ("latency/aof-rewrite", 3, aof_rewrite::run,
-        "the longest wait and the memory during an AOF rewrite"),
+        "the longest wait and the memory during an AOF rewrite and saves, without a fork"),
     ("latency/aof-load", 3, aof_load::run,
         "startup time with a large AOF"),
     ("load/proxy", 3, proxy_load::run,

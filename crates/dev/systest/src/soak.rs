@@ -96,15 +96,15 @@ impl<'a> StringWriter<'a> {
 }
 
 /// What [`pace`] has done.
-pub(crate) struct Paced {
+struct Paced {
     writes: u64,
     /// The longest time that a batch took.
-    pub(crate) longest: Duration,
+    longest: Duration,
 }
 
 /// Makes `rate` writes per second until `stop` is set. `write` makes `batch` of them, and gets the
 /// number of the first.
-pub(crate) fn pace(
+fn pace(
     rate: u64,
     batch: u64,
     stop: &AtomicBool,

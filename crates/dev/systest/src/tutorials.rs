@@ -13,7 +13,6 @@ mod fields;
 mod host_failures;
 mod hosts;
 mod membership;
-mod no_fork;
 mod nutcracker;
 mod one_address;
 mod pools;
@@ -61,11 +60,6 @@ impl Tutorial {
 }
 
 pub(crate) const ALL: &[Tutorial] = &[
-    tutorial(
-        "save-without-fork",
-        no_fork::run,
-        "BGSAVE, BGREWRITEAOF and a replica without a fork",
-    ),
     tutorial("benchmark", throughput::run, "redis-benchmark -c 50 -n 100000 -d 256").not_on_redis(),
     tutorial("create-on-two-hosts", hosts::create, "create on two hosts")
         .better(&["no", "warning"]),

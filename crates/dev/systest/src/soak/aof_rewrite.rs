@@ -1,14 +1,14 @@
-//! Measures client latency and memory overhead during an AOF rewrite. Compares with Valkey if it is
-//! built.
+//! Measures client latency and memory overhead during an AOF rewrite, BGSAVE and SAVE. Compares
+//! with Valkey if it is built. Holdfast must do these and a full sync without a fork.
 
 use super::{Options, StringWriter, is_idle, ours, poll, print_longest_pause};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::thread;
 use std::time::{Duration, Instant};
-use testkit::connection::Connection;
 use testkit::measured::CommandLine;
 use testkit::peers::cached_valkey;
+use testkit::replication::wait_for_replica;
 use testkit::{Program, Server};
 
 /// The maximum client latency, in microseconds.
@@ -18,52 +18,68 @@ const MOST: u64 = 10;
 /// Writes per batch.
 const TOGETHER: u64 = 20;
 const VALUE: usize = 256;
+/// The commands, and the fields of INFO with their progress and their result.
+const SAVES: [[&str; 3]; 3] = [
+    ["BGREWRITEAOF", "aof_rewrite_in_progress", "aof_last_bgrewrite_status"],
+    ["BGSAVE", "rdb_bgsave_in_progress", "rdb_last_bgsave_status"],
+    ["SAVE", "rdb_bgsave_in_progress", "rdb_last_bgsave_status"],
+];
 
-/// `--keys` keys are written to `--rate` times a second, at rest and while the file is rewritten.
+/// `--keys` keys are written to `--rate` times a second, at rest and during each command.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let valkey = cached_valkey(false)?.map(|path| CommandLine::server(Program::Valkey, path));
     println!("{} keys of {VALUE} bytes, {} written a second", options.keys, options.rate);
     println!("longest wait in µs:");
-    println!("{:>10} {:>8} {:>10} {:>8} {:>14}", "", "at rest", "rewriting", "seconds", "memory");
-    let mut missed = true;
+    println!("{:<22} {:>8} {:>10} {:>8} {:>14}", "", "at rest", "saving", "seconds", "memory");
+    let mut missed = Vec::from(SAVES.map(|[command, ..]| command));
     for _ in 0..options.rounds {
-        for program in [Some(ours(options)), valkey.clone()].into_iter().flatten() {
-            missed &= !measure(&program, options)? || program.name == "valkey";
+        let within_limits = measure(&ours(options), options)?;
+        missed.retain(|command| !within_limits.contains(command));
+        if let Some(valkey) = &valkey {
+            measure(valkey, options)?;
         }
         print_longest_pause(Duration::from_secs(2))?;
     }
-    ensure!(!missed, "over {LONGEST} µs or {MOST} % in every round");
+    ensure!(missed.is_empty(), "over {LONGEST} µs or {MOST} % in every round: {missed:?}");
     Ok(())
 }
 
-/// Prints a row, and returns whether the rewrite stayed within the limits.
-fn measure(program: &CommandLine, options: &Options) -> Result<bool> {
+/// Prints a row for each command, and returns those that stayed within the limits.
+fn measure(program: &CommandLine, options: &Options) -> Result<Vec<&'static str>> {
     let server = program.with("--appendonly yes --auto-aof-rewrite-percentage 0").start()?;
     let mut writer = StringWriter::fill(server.port, options, VALUE)?;
-    let mut asking = Connection::open(server.port)?;
+    let (mut client, mut within_limits) = (server.connect()?, Vec::new());
     let (at_rest, ()) = writer.during(TOGETHER, || {
         thread::sleep(Duration::from_secs(3));
         Ok(())
     })?;
-    let before = resident(&server)?;
-    let began = Instant::now();
-    let (rewriting, most) = writer.during(TOGETHER, || {
+    let filled = server.resident();
+    for [command, progress, status] in SAVES {
+        let (before, began) = (resident(&server)?, Instant::now());
         let mut most = before;
-        asking.query("BGREWRITEAOF")?;
-        poll("the rewrite does not end", || {
-            if is_idle(&mut asking, "aof_rewrite_in_progress")? {
-                return Ok(true);
-            }
-            most = most.max(resident(&server)?);
-            Ok(false)
+        let (saving, ()) = writer.during(TOGETHER, || {
+            client.query(command)?;
+            poll(&format!("{command} does not end"), || {
+                most = most.max(resident(&server)?);
+                is_idle(&mut client, progress)
+            })
         })?;
-        Ok(most)
-    })?;
-    let growth = (most - before) * 100 / before;
-    let [at_rest, rewriting] = [at_rest, rewriting].map(|paced| paced.longest.as_micros());
-    let (name, took) = (&program.name, began.elapsed().as_secs_f64());
-    println!("{name:>10} {at_rest:>8} {rewriting:>10} {took:>8.1} {growth:>12} %");
-    Ok(rewriting <= LONGEST && growth <= MOST)
+        let (name, took) = (format!("{} {command}", program.name), began.elapsed().as_secs_f64());
+        ensure!(client.info(status)? == "ok", "{name} has failed");
+        let growth = (most - before) * 100 / before;
+        let [at_rest, saving] = [&at_rest, &saving].map(|paced| paced.longest.as_micros());
+        println!("{name:<22} {at_rest:>8} {saving:>10} {took:>8.1} {growth:>12} %");
+        within_limits.extend((saving <= LONGEST && growth <= MOST).then_some(command));
+    }
+    if program.name == Program::Holdfast.name() {
+        let replica = program.with(&format!("--replicaof 127.0.0.1 {}", server.port)).start()?;
+        writer.during(TOGETHER, || wait_for_replica(&server, &replica))?;
+        let (peak, log) = (server.peak_mebibytes() << 20, server.dir.log().to_lowercase());
+        ensure!(peak <= filled * 13 / 10, "the memory grew from {filled} to {peak} bytes");
+        ensure!(client.info("total_forks")? == "0", "the server has forked");
+        ensure!(!log.contains("overcommit") && !log.contains("cannot allocate"), "{log}");
+    }
+    Ok(within_limits)
 }
 
 /// The memory of a server and its forked children, in bytes, counting shared pages once.

@@ -201,12 +201,6 @@ impl Sandbox {
         Ok(field(&info, name).unwrap_or_default().into())
     }
 
-    /// The process of the server at a port.
-    pub(crate) fn pid(&self, port: u16) -> Result<u32> {
-        let server = self.servers.iter().find(|(at, _)| *at == port);
-        Ok(server.context("it was started")?.1.id())
-    }
-
     /// Sends a signal to the servers at these ports.
     pub(crate) fn signal(&self, ports: &[u16], signal: Signal) {
         for (_, process) in self.servers.iter().filter(|(port, _)| ports.contains(port)) {
