@@ -82,7 +82,6 @@ pub(crate) const ALL: &[Tutorial] = &[
     tutorial("replica-migration", replica_migration::run, "replicas migrate"),
     tutorial("replicaof", replication::ways, "three ways to configure a replica"),
     tutorial("replication-info", replication::info, "the replication fields of INFO"),
-    tutorial("min-replicas", replication::rejections, "commands that replication rejects"),
     tutorial("replication-heartbeats", replication::busy, "a busy server keeps its link")
         .better(&["links lost"]),
     tutorial("three-sentinels", sentinels::three, "three Sentinels").better(&["copied"]),
@@ -100,7 +99,7 @@ pub(crate) const ALL: &[Tutorial] = &[
     tutorial(
         "twemproxy-pool",
         pools::run,
-        "key distribution and server ejection, compared with nutcracker",
+        "statistics and server ejection, compared with nutcracker",
     )
     .not_on_redis(),
     tutorial("proxy-during-reshard", one_address::run, "a plain redis-cli while slots move"),

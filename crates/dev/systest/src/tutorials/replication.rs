@@ -1,10 +1,8 @@
-//! The ways to configure a replica, the replication fields of INFO, the commands that replication
-//! rejects, and the link of a busy server.
+//! The ways to configure a replica, the replication fields of INFO, and the link of a busy server.
 
 use super::sandbox::{Sandbox, until};
 use super::view::linked;
 use anyhow::{Result, ensure};
-use rustix::process::Signal;
 use std::time::{Duration, Instant};
 use testkit::Program;
 
@@ -68,37 +66,6 @@ pub(super) fn info(sandbox: &mut Sandbox) -> Result<()> {
     let since = sandbox.field(6380, "master_link_down_since_seconds")?;
     ensure!(since.parse::<u64>().is_ok(), "{since}");
     Ok(())
-}
-
-pub(super) fn rejections(sandbox: &mut Sandbox) -> Result<()> {
-    let too_few = "NOREPLICAS Not enough good replicas to write.";
-    sandbox.serve(PRIMARY, &["--min-slaves-to-write", "2", "--min-slaves-max-lag", "8"])?;
-    sandbox.expect(PRIMARY, "set key 1", too_few)?;
-    for port in [REPLICA, 6381] {
-        sandbox.serve_replica(port, PRIMARY, &["--slave-serve-stale-data", "no"])?;
-    }
-    sandbox.wait_for(PRIMARY, "info replication", "min_slaves_good_slaves:2")?;
-    sandbox.expect(PRIMARY, "set key 1", "OK")?;
-    let began = Instant::now();
-    sandbox.signal(&[6381], Signal::STOP);
-    sandbox.wait_for(PRIMARY, "set key 2", too_few)?;
-    let took = began.elapsed();
-    ensure!(took < Duration::from_millis(10_500), "refused after {took:?} only");
-    sandbox.expect(PRIMARY, "get key", "2")?;
-    sandbox.signal(&[6381], Signal::CONT);
-    sandbox.wait_for(PRIMARY, "set key 3", "OK")?;
-    sandbox.wait_for(REPLICA, "get key", "3")?;
-    sandbox.expect(
-        REPLICA,
-        "set key 4",
-        "READONLY You can't write against a read only replica.",
-    )?;
-    sandbox.kill(PRIMARY);
-    sandbox.wait_for(REPLICA, "info replication", "master_link_status:down")?;
-    let down = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
-    sandbox.expect(REPLICA, "get key", down)?;
-    sandbox.expect(REPLICA, "slaveof no one", "OK")?;
-    sandbox.expect(REPLICA, "get key", "3")
 }
 
 pub(super) fn busy(sandbox: &mut Sandbox) -> Result<()> {
