@@ -31,14 +31,14 @@ mod writer;
 use crate::options::Options;
 use anyhow::{Context, Result, ensure};
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::TcpStream;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
-use testkit::measured::CommandLine;
+use testkit::measured::{CommandLine, connect};
 use testkit::{Program, with_load};
 
 /// The maximum duration of an event-loop iteration, in microseconds.
@@ -51,14 +51,6 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// Holdfast's command line.
 fn ours(options: &Options) -> CommandLine {
     CommandLine::server(Program::Holdfast, options.ours.clone())
-}
-
-/// A raw connection to a loopback port, for loads that must cost little.
-fn connect(port: u16) -> Result<TcpStream> {
-    let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-    stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    Ok(stream)
 }
 
 /// A client that overwrites `--keys` strings in a scattered order.

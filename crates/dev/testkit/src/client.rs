@@ -142,7 +142,7 @@ impl Client {
     /// Everything that the server sends until it closes the connection, escaped.
     pub fn rest(&mut self) -> String {
         let mut bytes = self.0.take_unread();
-        if let Err(error) = self.read_until_closed(&mut bytes) {
+        if let Err(error) = self.transport().read_to_end(&mut bytes) {
             assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{error}");
         }
         escape(&bytes)

@@ -3,7 +3,7 @@
 //! [`Client`](crate::client::Client) wraps it for tests in which any failure is a bug.
 
 use crate::certificates::TlsPort;
-use crate::client::{request, show};
+use crate::client::{request, requests, show};
 use crate::{Certificates, TIMEOUT, retry_interrupted};
 use anyhow::{Context, Result, ensure};
 use std::io::{self, ErrorKind, Read, Write};
@@ -21,6 +21,11 @@ impl From<u16> for Address {
         Address((Ipv4Addr::LOCALHOST, port).into())
     }
 }
+
+/// A socket, or a TLS stream on it.
+pub trait Transport: Read + Write {}
+
+impl<T: Read + Write> Transport for T {}
 
 /// One connection. A line is a command whose arguments are separated by single spaces.
 pub struct Connection {
@@ -64,31 +69,19 @@ impl Connection {
 
     /// Sends raw bytes, encrypted if the connection uses TLS.
     pub fn write_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
-        match &mut self.tls {
-            Some(tls) => tls.write_all(bytes),
-            None => self.stream.write_all(bytes),
-        }
+        self.transport().write_all(bytes)
     }
 
-    pub(crate) fn read_until_closed(&mut self, bytes: &mut Vec<u8>) -> io::Result<usize> {
+    pub(crate) fn transport(&mut self) -> &mut dyn Transport {
         match &mut self.tls {
-            Some(tls) => tls.read_to_end(bytes),
-            None => self.stream.read_to_end(bytes),
-        }
-    }
-
-    /// Reads raw bytes, decrypted if the connection uses TLS.
-    fn read_bytes(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        match &mut self.tls {
-            Some(tls) => tls.read(buffer),
-            None => self.stream.read(buffer),
+            Some(tls) => tls,
+            None => &mut self.stream,
         }
     }
 
     /// Sends lines without reading their replies.
     pub fn send<L: AsRef<str>>(&mut self, lines: &[L]) -> Result<()> {
-        let encode = |line: &L| request(&line.as_ref().split(' ').collect::<Vec<_>>());
-        Ok(self.write_bytes(&lines.iter().flat_map(encode).collect::<Vec<u8>>())?)
+        Ok(self.write_bytes(&requests(lines.iter().map(AsRef::as_ref)))?)
     }
 
     /// Sends lines and reads their replies.
@@ -171,7 +164,7 @@ impl Connection {
             }
             self.input.drain(..std::mem::take(&mut self.at));
             let mut buffer = [0; 64 << 10];
-            let count = match retry_interrupted(|| self.read_bytes(&mut buffer)) {
+            let count = match retry_interrupted(|| self.transport().read(&mut buffer)) {
                 Err(error) if error.kind() == ErrorKind::ConnectionReset => 0,
                 count => count?,
             };

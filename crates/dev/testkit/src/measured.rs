@@ -1,7 +1,8 @@
 //! The servers that benchmarks and latency tests measure, and the median of their results.
 
-use crate::{Program, Server, TestDir, cores, ports};
+use crate::{Program, Server, TIMEOUT, TestDir, cores, ports};
 use anyhow::Result;
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -47,6 +48,15 @@ impl CommandLine {
 /// Starts all of them on the server's core, and moves this thread to the load generator's.
 pub fn start_all(commands: &[CommandLine]) -> Result<Vec<Server>> {
     cores::on_server_core(|| commands.iter().map(CommandLine::start).collect())
+}
+
+/// Opens a raw connection to a loopback port, for loads that must cost little.
+pub fn connect(port: u16) -> Result<TcpStream> {
+    let socket = TcpStream::connect(("127.0.0.1", port))?;
+    socket.set_nodelay(true)?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
+    socket.set_write_timeout(Some(TIMEOUT))?;
+    Ok(socket)
 }
 
 /// The median of at least one value.

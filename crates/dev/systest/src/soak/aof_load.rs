@@ -1,38 +1,39 @@
 //! Measures the time to load an AOF with `--keys` mixed keys, from commands and from a rewritten
 //! base file. Compares with Valkey if it is built.
 
-use super::{Options, TIMEOUT, is_idle, ours, poll};
+use super::{Options, is_idle, ours, poll};
 use anyhow::{Result, ensure};
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use testkit::client::request;
-use testkit::connection::Connection;
 use testkit::measured::{CommandLine, median};
 use testkit::peers::cached_valkey;
-use testkit::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir, try_wait_until};
 
 /// Each of them loads the same files, in turn.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let log = Directory(TestDir::new());
-    log.write(options.keys)?;
+    let dir = TestDir::new();
+    write_aof(&dir, options.keys)?;
     let ours = ours(options);
     let valkey = cached_valkey(false)?.map(|path| CommandLine::server(Program::Valkey, path));
     println!("{} mixed keys, seconds until they are served:", options.keys);
     println!("{:>10} {:>10} {:>10} {:>8}", "", "holdfast", "valkey", "ratio");
     for what in ["commands", "a base"] {
         if what == "a base" {
-            log.rewrite(&ours, options.keys)?;
+            let (server, _) = load(&dir, &ours, options.keys)?;
+            let mut client = server.connect()?;
+            client.query("BGREWRITEAOF")?;
+            poll("the rewrite does not end", || is_idle(&mut client, "aof_rewrite_in_progress"))?;
         }
         let mut ratios = Vec::new();
         for _ in 0..options.rounds {
-            let took = log.load(&ours, options.keys)?.1;
+            let took = load(&dir, &ours, options.keys)?.1;
             let Some(valkey) = &valkey else {
                 println!("{what:>10} {took:>10.2}");
                 continue;
             };
-            let theirs = log.load(valkey, options.keys)?.1;
+            let theirs = load(&dir, valkey, options.keys)?.1;
             ratios.push(theirs / took);
             println!("{what:>10} {took:>10.2} {theirs:>10.2} {:>8.2}", theirs / took);
         }
@@ -43,45 +44,30 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Where the file is; removed in the end.
-struct Directory(TestDir);
-
-impl Directory {
-    fn write(&self, keys: u64) -> Result<()> {
-        let parts = self.0.file("appendonlydir");
-        fs::create_dir_all(&parts)?;
-        let manifest = "file appendonly.aof.1.incr.aof seq 1 type i\n";
-        fs::write(parts.join("appendonly.aof.manifest"), manifest)?;
-        let mut file = BufWriter::new(File::create(parts.join("appendonly.aof.1.incr.aof"))?);
-        for n in 0..keys {
-            file.write_all(&request(&command(n)))?;
-        }
-        Ok(file.flush()?)
+fn write_aof(dir: &TestDir, keys: u64) -> Result<()> {
+    let parts = dir.file("appendonlydir");
+    fs::create_dir_all(&parts)?;
+    let manifest = "file appendonly.aof.1.incr.aof seq 1 type i\n";
+    fs::write(parts.join("appendonly.aof.manifest"), manifest)?;
+    let mut file = BufWriter::new(File::create(parts.join("appendonly.aof.1.incr.aof"))?);
+    for n in 0..keys {
+        file.write_all(&request(&command(n)))?;
     }
+    Ok(file.flush()?)
+}
 
-    /// Starts a server on it, and waits until it serves.
-    fn load(&self, program: &CommandLine, keys: u64) -> Result<(Server, f64)> {
-        let began = Instant::now();
-        let mut program = program.with("--appendonly yes --auto-aof-rewrite-percentage 0 --dir");
-        program.command.push(self.0.data().display().to_string());
-        let server = program.start()?;
-        let mut client = Connection::open(server.port)?;
-        while client.query("PING").is_err() {
-            ensure!(began.elapsed() < TIMEOUT, "timed out loading the AOF");
-            thread::sleep(Duration::from_millis(5));
-        }
-        let took = began.elapsed().as_secs_f64();
-        let loaded = client.query("DBSIZE")?;
-        ensure!(loaded == keys.to_string(), "{loaded} of {keys} keys");
-        Ok((server, took))
-    }
-
-    fn rewrite(&self, program: &CommandLine, keys: u64) -> Result<()> {
-        let (server, _) = self.load(program, keys)?;
-        let mut client = Connection::open(server.port)?;
-        client.query("BGREWRITEAOF")?;
-        poll("the rewrite does not end", || is_idle(&mut client, "aof_rewrite_in_progress"))
-    }
+/// Starts a server on the directory, and waits until it serves.
+fn load(dir: &TestDir, program: &CommandLine, keys: u64) -> Result<(Server, f64)> {
+    let began = Instant::now();
+    let mut program = program.with("--appendonly yes --auto-aof-rewrite-percentage 0 --dir");
+    program.command.push(dir.data().display().to_string());
+    let server = program.start()?;
+    let mut client = server.connect()?;
+    try_wait_until("the AOF is loaded", || Ok(client.query("PING").is_ok()))?;
+    let took = began.elapsed().as_secs_f64();
+    let loaded = client.query("DBSIZE")?;
+    ensure!(loaded == keys.to_string(), "{loaded} of {keys} keys");
+    Ok((server, took))
 }
 
 /// Half of them strings, and as many small hashes as lists, sets and sorted sets.

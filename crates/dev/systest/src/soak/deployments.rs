@@ -65,7 +65,7 @@ fn run_topology(
                 2 | 3 => Event::RollingRestart,
                 4 => Event::RestartAll(Signal::TERM),
                 5 => Event::RestartAll(Signal::KILL),
-                _ => Event::Scale(shapes[usize::from(hosts.shape() == shapes[0])]),
+                _ => Event::Scale(shapes[usize::from(hosts.shape == shapes[0])]),
             };
             let began = Instant::now();
             let result = apply(event, &mut hosts, &mut rng).and_then(|()| verify(&hosts, &keys));
@@ -89,7 +89,7 @@ fn found(hosts: &mut Hosts<'_>, name: &str) -> Result<Vec<String>> {
     eventually("the first write", || hosts.proxy()?.query("SET first 1").map(drop))?;
     let elapsed = began.elapsed();
     println!("{name}: the first write succeeded after {elapsed:.2?}");
-    ensure!(elapsed < FOUNDING || hosts.shape().shards > 1, "that is more than {FOUNDING:?}");
+    ensure!(elapsed < FOUNDING || hosts.shape.shards > 1, "that is more than {FOUNDING:?}");
     hosts.settle()?;
     let keys: Vec<String> = (0..KEYS).map(|number| format!("key:{number}")).collect();
     let mut proxy = hosts.proxy()?;

@@ -1,10 +1,8 @@
 //! Measures the longest event-loop iteration while many clients connect, are listed and disconnect.
 
 use super::{Options, connect, longest_during, ours, poll, print_longest_pause};
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
@@ -45,7 +43,7 @@ fn round(options: &Options) -> Result<Vec<(&'static str, u64)>> {
     })?;
     let mut metrics = vec![("connecting", connecting)];
     for what in ["CONFIG GET *", "INFO everything", "CLIENT LIST"] {
-        metrics.push((what, longest_during(&mut asking, |_| answered(&mut crowd[0], what))?));
+        metrics.push((what, longest_during(&mut asking, |asking| asking.query(what).map(drop))?));
     }
     let closing = longest_during(&mut asking, |asking| {
         drop(crowd);
@@ -60,20 +58,6 @@ fn wait_for(asking: &mut Connection, count: usize) -> Result<()> {
     poll(&format!("there are not {count} clients"), || {
         Ok(asking.info_in("clients", "connected_clients")? == Some(count.to_string()))
     })
-}
-
-/// Sends a command and waits until it is answered, whatever it is answered.
-fn answered(stream: &mut TcpStream, command: &str) -> Result<()> {
-    const END: &[u8] = b"+PONG\r\n";
-    write!(stream, "{command}\r\nPING\r\n")?;
-    let (mut tail, mut bytes) = (Vec::new(), vec![0; 1 << 20]);
-    while !tail.ends_with(END) {
-        let got = testkit::retry_interrupted(|| stream.read(&mut bytes))?;
-        ensure!(got != 0, "'{command}' was not answered");
-        tail.extend_from_slice(&bytes[..got]);
-        tail.drain(..tail.len().saturating_sub(END.len()));
-    }
-    Ok(())
 }
 
 /// Lets this process have so many files.

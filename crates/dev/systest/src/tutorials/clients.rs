@@ -14,7 +14,7 @@ use super::sandbox::{PORTS, Sandbox, until};
 use super::sentinels::{self, primary};
 use super::view::{linked, only_replica, owner, whole};
 use anyhow::{Context, Result, ensure};
-use libraries::{LIBRARIES, Library, Mode};
+use libraries::{LIBRARIES, Library};
 use runner::{Runner, TAG};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -31,9 +31,7 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
             installed.push((library, version));
         }
     }
-    for (name, registry) in libraries::NEVER_TRIED {
-        println!("not tried: {name}, which is had from {registry}");
-    }
+    println!("not tried: StackExchange.Redis, which needs NuGet");
     ensure!(!installed.is_empty(), "no client library is installed");
     let mut play = Scenario { installed, modules, runners: Vec::new(), faults: Vec::new() };
     println!("\nby Sentinels");
@@ -58,7 +56,7 @@ struct Scenario {
 }
 
 impl Scenario {
-    fn start(&mut self, sandbox: &Sandbox, mode: Mode, ports: &[u16]) -> Result<()> {
+    fn start(&mut self, sandbox: &Sandbox, mode: &str, ports: &[u16]) -> Result<()> {
         for (library, version) in &self.installed {
             if library.modes.contains(&mode) {
                 let named = (*library, version.as_str());
@@ -116,7 +114,7 @@ impl Scenario {
 
 fn by_sentinels(sandbox: &mut Sandbox, play: &mut Scenario) -> Result<()> {
     sentinels::group(sandbox)?;
-    play.start(sandbox, Mode::Sentinel, &sentinels::SENTINELS)?;
+    play.start(sandbox, "sentinel", &sentinels::SENTINELS)?;
     let first = primary(sandbox)?;
     play.mark()?;
     sandbox.expect(sentinels::SENTINELS[0], "sentinel failover mymaster", "OK")?;
@@ -139,7 +137,7 @@ fn by_sentinels(sandbox: &mut Sandbox, play: &mut Scenario) -> Result<()> {
 fn in_a_cluster(sandbox: &mut Sandbox, play: &mut Scenario) -> Result<()> {
     sandbox.cluster()?;
     let all: Vec<u16> = PORTS.collect();
-    play.start(sandbox, Mode::Cluster, &all)?;
+    play.start(sandbox, "cluster", &all)?;
     let first = owner(sandbox, all[0], TAG)?;
     let heir = only_replica(sandbox, first)?;
     play.mark()?;

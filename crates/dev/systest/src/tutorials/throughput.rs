@@ -48,10 +48,8 @@ pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
 
 /// Runs the line; what it leaves on the screen.
 fn type_line(sandbox: &Sandbox, generator: Program) -> Result<String> {
-    let mut command = sandbox.program(generator, "redis-benchmark");
-    let output = command.args(LINE).output()?;
-    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
-    ensure!(output.status.success(), "{command:?} failed: {printed}");
+    let printed =
+        testkit::checked_output(sandbox.program(generator, "redis-benchmark").args(LINE))?;
     let lines = printed.matches(" requests per second").count();
     ensure!(lines == 2, "{lines} lines, not two: {printed}");
     Ok(printed)

@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use super::load::{REPLY_TIMEOUT, connect, transferred};
+use super::load::{REPLY_TIMEOUT, transferred};
 use super::options::Options;
 use super::{batch, cpu, measure, peers, report};
 use testkit::client::request;
 use testkit::connection::Connection;
-use testkit::measured::median;
+use testkit::measured::{connect, median};
 use testkit::{Server, measured};
 use wire::reply_scanner::ReplyScanner;
 

@@ -5,7 +5,7 @@
 //! Only a mixed load has hits and misses, which [`Hits`] counts.
 
 use std::io::{ErrorKind, Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -13,6 +13,8 @@ use rustix::buffer::spare_capacity;
 use rustix::event::{Timespec, epoll};
 use rustix::fd::OwnedFd;
 use testkit::client::requests;
+use testkit::connection::Transport;
+use testkit::measured::connect;
 
 use super::batch::{Batch, Keys, expected_reply};
 use super::options::{Case, Operation};
@@ -28,11 +30,6 @@ pub(crate) struct Load {
     /// Every pipeline of SETs ends with a WAIT for one replica, which is not counted as a command.
     pub(crate) waits_for_replica: bool,
 }
-
-/// A socket, or a TLS stream on it.
-trait Transport: Read + Write {}
-
-impl<T: Read + Write> Transport for T {}
 
 struct Link {
     stream: Box<dyn Transport>,
@@ -268,15 +265,6 @@ impl Link {
         }
         Ok(false)
     }
-}
-
-/// Opens a blocking connection to a loopback port.
-pub(crate) fn connect(port: u16) -> Result<TcpStream> {
-    let socket = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-    socket.set_nodelay(true)?;
-    socket.set_read_timeout(Some(REPLY_TIMEOUT))?;
-    socket.set_write_timeout(Some(REPLY_TIMEOUT))?;
-    Ok(socket)
 }
 
 /// The byte count of a read or write on a non-blocking socket; `None` if the call would block.

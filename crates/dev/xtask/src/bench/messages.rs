@@ -2,7 +2,7 @@
 //!
 //! One connection publishes. It sends the next batch once every subscriber has received the last.
 
-use super::load::{connect, transferred, wait};
+use super::load::{transferred, wait};
 use super::options::Options;
 use super::{cpu, peers, report};
 use anyhow::{Context, Result, ensure};
@@ -12,7 +12,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use testkit::Server;
 use testkit::client::request;
-use testkit::measured::{self, median};
+use testkit::measured::{self, connect, median};
 
 /// Subscribers, messages per batch, batches, and samples per server and round. Where system calls
 /// dominate, host noise exceeds the difference between the servers; short alternating samples

@@ -3,7 +3,7 @@
 //! A latency counts from the time at which a SET was due until it has succeeded on any node. A
 //! stall therefore affects every request that falls into it.
 
-use super::load::{connect, transferred};
+use super::load::transferred;
 use anyhow::{Result, bail, ensure};
 use hdrhistogram::Histogram;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -13,6 +13,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
+use testkit::measured::connect;
 
 /// The connection to one node.
 struct Link {

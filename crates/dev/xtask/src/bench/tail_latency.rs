@@ -9,10 +9,9 @@ use super::{batch, cpu, peers};
 use anyhow::{Result, ensure};
 use hdrhistogram::Histogram;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
 use std::thread;
 use std::time::Duration;
-use testkit::measured::{CommandLine, median};
+use testkit::measured::{CommandLine, connect, median};
 use testkit::replication::wait_for_replica;
 use testkit::{Server, cores, try_wait_until, with_load};
 
@@ -47,7 +46,7 @@ pub(crate) fn measure(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<
             for ((server, program), rounds) in servers.iter().zip(&programs).zip(&mut rounds) {
                 if name == "AOF rewrite" {
                     server.connect()?.query("CONFIG SET appendonly yes")?;
-                    wait_until_zero(server, "aof_rewrite_in_progress")?;
+                    wait_for_info(server, "persistence", "aof_rewrite_in_progress", "0")?;
                 }
                 // The previous server's files would otherwise be written during this round.
                 rustix::fs::sync();
@@ -68,11 +67,12 @@ pub(crate) fn measure(shape: &Shape, programs: &[CommandLine; 3]) -> Result<Vec<
     Ok(rows)
 }
 
-fn wait_until_zero(server: &Server, field: &str) -> Result<()> {
+/// Polls a section of INFO rarely, since that delays the measured requests.
+fn wait_for_info(server: &Server, section: &str, field: &str, value: &str) -> Result<()> {
     let mut connection = server.connect()?;
     try_wait_until(field, || {
         thread::sleep(Duration::from_millis(50));
-        Ok(connection.info_in("persistence", field)?.as_deref() == Some("0"))
+        Ok(connection.info_in(section, field)?.as_deref() == Some(value))
     })
 }
 
@@ -83,19 +83,18 @@ fn rest(_: &Server, _: &CommandLine) -> Result<Option<Server>> {
 
 fn save(server: &Server, _: &CommandLine) -> Result<Option<Server>> {
     server.connect()?.query("BGSAVE")?;
-    wait_until_zero(server, "rdb_bgsave_in_progress").map(|()| None)
+    wait_for_info(server, "persistence", "rdb_bgsave_in_progress", "0").map(|()| None)
 }
 
 fn rewrite(server: &Server, _: &CommandLine) -> Result<Option<Server>> {
     server.connect()?.query("BGREWRITEAOF")?;
-    wait_until_zero(server, "aof_rewrite_in_progress").map(|()| None)
+    wait_for_info(server, "persistence", "aof_rewrite_in_progress", "0").map(|()| None)
 }
 
 /// A full sync to a connection that only reads, which leaves the cores to the primary as a replica
 /// on another host would.
 fn discarded_sync(server: &Server, _: &CommandLine) -> Result<Option<Server>> {
-    let mut stream = BufReader::new(TcpStream::connect((Ipv4Addr::LOCALHOST, server.port))?);
-    stream.get_ref().set_read_timeout(Some(testkit::TIMEOUT))?;
+    let mut stream = BufReader::new(connect(server.port)?);
     let mut line = String::new();
     for (request, reply) in [("REPLCONF capa eof\r\n", "+OK"), ("PSYNC ? -1\r\n", "$EOF:")] {
         stream.get_mut().write_all(request.as_bytes())?;
@@ -121,12 +120,7 @@ fn full_sync(server: &Server, program: &CommandLine) -> Result<Option<Server>> {
     let mut program = program.with(&format!("--replicaof 127.0.0.1 {}", server.port));
     program.command.splice(..0, ["nice", "-n", "19"].map(String::from));
     let replica = cores::on_all_cores(|| program.start())?;
-    let mut connection = replica.connect()?;
-    try_wait_until("the full sync ends", || {
-        thread::sleep(Duration::from_millis(50));
-        let status = connection.info_in("replication", "master_link_status")?;
-        Ok(status.as_deref() == Some("up"))
-    })?;
+    wait_for_info(&replica, "replication", "master_link_status", "up")?;
     wait_for_replica(server, &replica).map(|()| Some(replica))
 }
 

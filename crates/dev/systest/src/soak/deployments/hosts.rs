@@ -37,7 +37,7 @@ impl Shape {
 pub(super) struct Hosts<'l> {
     lan: &'l Lan,
     program: &'l Path,
-    shape: Shape,
+    pub(super) shape: Shape,
     /// How many servers `deployment-peers` lists.
     peers: usize,
     addresses: [Ipv4Addr; COUNT],
@@ -151,10 +151,6 @@ impl<'l> Hosts<'l> {
 
 /// The declaration.
 impl Hosts<'_> {
-    pub(super) fn shape(&self) -> Shape {
-        self.shape
-    }
-
     fn declaration(&self) -> [(&'static str, String); 3] {
         [
             ("deployment-shards", self.shape.shards.to_string()),
@@ -237,14 +233,11 @@ impl Hosts<'_> {
         };
         let arguments = format!("check --clients 1 --pass {PASSWORD} {seeds}");
         let check = ConsistencyCheck::start(&mut self.command(CLIENT, &arguments))?;
-        self.wait_for_increments().map(|()| check)
-    }
-
-    fn wait_for_increments(&self) -> Result<()> {
         eventually("holdfast check writes", || {
             let statistics = self.connect(0, PORT)?.query("INFO commandstats")?;
             ensure!(statistics.contains("cmdstat_incr"), "no INCR");
             Ok(())
-        })
+        })?;
+        Ok(check)
     }
 }

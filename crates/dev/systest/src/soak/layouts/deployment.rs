@@ -4,14 +4,14 @@ use super::{Fault, Layout};
 use crate::lan::{Host, Lan};
 use anyhow::{Context, Result};
 use std::collections::BTreeMap;
-use std::fs::{self};
 use std::net::SocketAddr;
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 use testkit::connection::{Address, Connection};
 use testkit::sentinel::NAME;
-use testkit::{Process, TestDir, holdfast_command, tree, try_until};
+use testkit::{Process, TestDir, holdfast_command, run_checked, tree, try_until};
 
 /// The ports of servers and Sentinels.
 pub(super) const SERVER: u16 = 6379;
@@ -55,16 +55,8 @@ impl Deployment {
         let lan = Arc::new(Lan::of(&[Host::A, Host::B, Host::C, Host::D])?);
         let mut deployment =
             Deployment { running: BTreeMap::new(), lan, layout, dir: TestDir::new() };
-        let hosts = layout.servers.iter().chain(layout.sentinels);
-        let examples = tree::root().join("examples/sentinel").join(layout.name);
-        for host in hosts.copied() {
-            let (from, to) = (examples.join(dir_of(host)), deployment.dir.file(&dir_of(host)));
-            fs::create_dir_all(&to)?;
-            for file in fs::read_dir(&from).with_context(|| from.display().to_string())? {
-                let file = file?;
-                fs::copy(file.path(), to.join(file.file_name()))?;
-            }
-        }
+        let example = tree::root().join("examples/sentinel").join(layout.name).join(".");
+        run_checked(Command::new("cp").arg("-r").arg(example).arg(deployment.dir.data()))?;
         prepare(&deployment.dir.data())?;
         for (hosts, kind) in [(layout.servers, Role::Server), (layout.sentinels, Role::Sentinel)] {
             for host in hosts {
@@ -75,7 +67,7 @@ impl Deployment {
     }
 
     fn run(&mut self, host: Host, kind: Role) -> Result<()> {
-        let dir = self.dir.file(&dir_of(host));
+        let dir = self.dir.file(&format!("host{}", host as usize + 1));
         let program = holdfast_command(&[kind.name(), &format!("{}.conf", kind.name())]);
         let mut command = self.lan.command(host, &program);
         let process = Process::spawn_logged(command.current_dir(&dir), &dir.join("log"))?;
@@ -145,10 +137,6 @@ impl Deployment {
         let known = format!("address={address}:{SERVER},slaves={replicas},sentinels={sentinels}");
         Ok(line == format!("name={NAME},status=ok,{known}"))
     }
-}
-
-fn dir_of(host: Host) -> String {
-    format!("host{}", host as usize + 1)
 }
 
 /// Connects within the host that this thread is on, and logs in at a server.

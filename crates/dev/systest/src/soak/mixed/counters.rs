@@ -1,8 +1,7 @@
 //! Clients that increment counters in migrating slots, and detect lost increments.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::Duration;
@@ -79,59 +78,47 @@ impl Client {
     fn run(mut self, counts: &Counts, stop: &AtomicBool) {
         let mut next = 0;
         while !stop.load(Relaxed) {
-            let at = next % self.counters.len();
-            let (key, slot, last) = self.counters[at].clone();
-            match self.raise(&key, slot) {
-                Some(value) => {
-                    counts.writes.fetch_add(1, Relaxed);
-                    // More than one above is a write whose answer was lost.
-                    counts.lost.fetch_add((last + 1).saturating_sub(value), Relaxed);
-                    self.counters[at].2 = value;
-                    next += 1;
-                }
+            let (key, slot, last) = self.counters[next].clone();
+            let Ok(value) = self.increment(&key, slot) else {
                 // The increment was rejected, or its outcome is unknown.
-                None => sleep(Duration::from_millis(2)),
-            }
+                sleep(Duration::from_millis(2));
+                continue;
+            };
+            counts.writes.fetch_add(1, Relaxed);
+            // More than one above is a write whose answer was lost.
+            counts.lost.fetch_add((last + 1).saturating_sub(value), Relaxed);
+            self.counters[next].2 = value;
+            next = (next + 1) % self.counters.len();
         }
     }
 
-    /// Increments a counter, and returns its value if there is a reply.
-    fn raise(&mut self, key: &str, slot: u16) -> Option<u64> {
-        let mut asking = false;
+    /// Increments a counter, follows redirects, and returns the new value.
+    fn increment(&mut self, key: &str, slot: u16) -> Result<u64> {
         let mut at = self.owners.get(&slot).copied().unwrap_or(self.nodes[0]);
+        let (lines, mut is_asking) = (["ASKING", &format!("INCR {key}")], false);
         for _ in 0..8 {
-            let lines = [String::from("ASKING"), format!("INCR {key}")];
-            let said = self.query(at, &lines[usize::from(!asking)..]);
-            let Some(said) = said else {
+            let reply = self.query(at, &lines[usize::from(!is_asking)..]).inspect_err(|_| {
                 self.owners.remove(&slot);
                 // The first may be the one that is gone.
                 self.nodes.rotate_left(1);
-                return None;
+            })?;
+            let [kind @ ("-MOVED" | "-ASK"), _, to] = reply.split(' ').collect::<Vec<_>>()[..]
+            else {
+                return Ok(reply.parse()?);
             };
-            let mut words = said.split(' ');
-            match (words.next(), words.nth(1)) {
-                (Some("-MOVED"), Some(to)) => {
-                    at = Address(to.parse().ok()?);
-                    self.owners.insert(slot, at);
-                    asking = false;
-                }
-                (Some("-ASK"), Some(to)) => (at, asking) = (Address(to.parse().ok()?), true),
-                (Some(value), None) => return value.parse().ok(),
-                _ => return None,
+            (at, is_asking) = (Address(to.parse()?), kind == "-ASK");
+            if !is_asking {
+                self.owners.insert(slot, at);
             }
         }
-        None
+        bail!("too many redirects")
     }
 
-    fn query(&mut self, at: Address, lines: &[String]) -> Option<String> {
-        let link = match self.links.entry(at) {
-            Entry::Occupied(link) => link.into_mut(),
-            Entry::Vacant(place) => place.insert(Connection::open(at).ok()?),
-        };
-        let replies = link.pipeline(lines);
-        if replies.is_err() {
-            self.links.remove(&at);
-        }
-        replies.ok()?.last().map(text)
+    /// Returns the last reply. A connection that has failed is not kept.
+    fn query(&mut self, at: Address, lines: &[&str]) -> Result<String> {
+        let mut link = self.links.remove(&at).map_or_else(|| Connection::open(at), Ok)?;
+        let replies = link.pipeline(lines)?;
+        self.links.insert(at, link);
+        Ok(text(&replies[lines.len() - 1]))
     }
 }

@@ -6,29 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use testkit::{npm, tree};
 
-/// How programs find the primary.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Mode {
-    Sentinel,
-    Cluster,
-}
-
-impl Mode {
-    /// As programs are told.
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Mode::Sentinel => "sentinel",
-            Mode::Cluster => "cluster",
-        }
-    }
-}
-
 /// A library, by lines for a shell.
 pub(super) struct Library {
     pub(super) name: &'static str,
     /// What has to be installed.
     packages: &'static str,
-    pub(super) modes: &'static [Mode],
+    /// How it can find the primary: `sentinel` or `cluster`.
+    pub(super) modes: &'static [&'static str],
     /// Prints its version, if it is installed.
     version: &'static str,
     /// What its program needs once; it must succeed.
@@ -37,7 +21,7 @@ pub(super) struct Library {
     program: &'static str,
 }
 
-const BOTH: &[Mode] = &[Mode::Sentinel, Mode::Cluster];
+const BOTH: &[&str] = &["sentinel", "cluster"];
 /// What comes from npm: these versions, fetched the first time.
 const MODULES: [&str; 2] = ["ioredis@6.2.0", "thunk-redis@2.2.4"];
 
@@ -61,7 +45,7 @@ pub(super) const LIBRARIES: [Library; 7] = [
     Library {
         name: "thunk-redis",
         packages: "node and npm, which fetches it",
-        modes: &[Mode::Cluster],
+        modes: &["cluster"],
         version: r#"node -p 'require("thunk-redis/package.json").version'"#,
         build: "",
         program: "node $FILES/thunk_redis.js",
@@ -101,8 +85,6 @@ pub(super) const LIBRARIES: [Library; 7] = [
         program: "java -cp .:$CLASSPATH Jedis",
     },
 ];
-/// Those that no program is there for, with where they come from.
-pub(super) const NEVER_TRIED: [(&str, &str); 1] = [("StackExchange.Redis", "NuGet")];
 
 /// Where programs of JavaScript find their packages, if they can be had.
 pub(super) fn modules() -> PathBuf {

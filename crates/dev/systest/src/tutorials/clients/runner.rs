@@ -1,8 +1,8 @@
 //! Runs the three programs of one client library, and checks their output.
 
-use super::libraries::{Library, Mode};
+use super::libraries::Library;
 use crate::tutorials::sandbox::Sandbox;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -66,13 +66,13 @@ impl Runner {
         sandbox: &Sandbox,
         modules: &Path,
         (library, version): (&Library, &str),
-        mode: Mode,
+        mode: &str,
         ports: &[u16],
     ) -> Result<Self> {
         let key = format!("{TAG}{}:", library.name);
         let start = |role| {
             let mut command = library.program(sandbox, modules);
-            command.args([role, mode.name(), &key]).args(ports.iter().map(u16::to_string));
+            command.args([role, mode, &key]).args(ports.iter().map(u16::to_string));
             Script::start(&mut command)
         };
         let scripts = ["push", "pop", "hear"].into_iter().map(start).collect::<Result<_>>()?;
@@ -116,16 +116,16 @@ impl Runner {
                     *furthest = end;
                 }
             }
-            _ => {
-                let number = rest.parse()?;
-                let index = ["pushed", "popped", "heard"].iter().position(|known| *known == word);
-                self.counters[index.context("an unknown word")?].reach(number);
-                match word {
-                    "pushed" => _ = self.pushed.insert(number),
-                    "popped" => _ = self.popped.insert(number),
-                    _ => {}
-                }
+            "pushed" => {
+                self.pushed.insert(rest.parse()?);
+                self.counters[0].reach(rest.parse()?);
             }
+            "popped" => {
+                self.popped.insert(rest.parse()?);
+                self.counters[1].reach(rest.parse()?);
+            }
+            "heard" => self.counters[2].reach(rest.parse()?),
+            _ => bail!("an unknown word"),
         }
         Ok(())
     }
@@ -170,22 +170,19 @@ impl Runner {
         self.popped.contains(&job)
     }
 
-    fn most_common(&self) -> &str {
-        self.errors.iter().max_by_key(|(_, count)| **count).map_or("", |(error, _)| error)
-    }
-
     /// Prints the library's results, and returns its failures.
     pub(super) fn judge(&self) -> Vec<String> {
         let lost = self.pushed.difference(&self.popped).count();
         let (first, furthest) = self.ends.unwrap_or_default();
         let off = furthest.abs_diff(first);
+        let commonest = self.errors.iter().max_by_key(|(_, count)| **count);
         println!(
-            "{:<20} {:>6} {lost:>6} {off:>6} {:>10} {:>6}  {}",
+            "{:<20} {:>6} {lost:>6} {off:>6} {:>10} {:>6}  {:.100}",
             self.name,
             self.pushed.len(),
             self.subscribed,
             self.errors.values().sum::<usize>(),
-            self.most_common().chars().take(100).collect::<String>(),
+            commonest.map_or("", |(error, _)| error),
         );
         let mut faults = Vec::new();
         if lost > 0 {
