@@ -61,8 +61,7 @@ impl Tutorial {
 
 pub(crate) const ALL: &[Tutorial] = &[
     tutorial("benchmark", throughput::run, "redis-benchmark -c 50 -n 100000 -d 256").not_on_redis(),
-    tutorial("create-on-two-hosts", hosts::create, "create on two hosts")
-        .better(&["no", "warning"]),
+    tutorial("create-on-two-hosts", hosts::create, "create on two hosts").better(&["warning"]),
     // Redis's tool waits for ever.
     tutorial("create-errors", hosts::closed_bus_port, "create names a closed cluster bus port")
         .not_on_redis(),

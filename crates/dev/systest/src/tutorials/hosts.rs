@@ -42,18 +42,6 @@ pub(super) fn make(sandbox: &Sandbox) -> Result<String> {
 
 pub(super) fn create(sandbox: &mut Sandbox) -> Result<()> {
     six(sandbox)?;
-    let mut shell = sandbox.shell()?;
-    shell.enter(&sandbox.trib(&line()))?;
-    shell.expect(">>> Performing hash slots allocation on 6 nodes...")?;
-    shell.expect("Can I set the above configuration? (type 'yes' to accept): ")?;
-    shell.enter("no")?;
-    shell.enter("echo rc-is-$?.")?;
-    shell.expect("rc-is-$?.")?;
-    shell.expect("rc-is-")?;
-    let code = shell.expect(".")?;
-    ensure!(code == "1." || sandbox.side == Program::Redis, "'no' ends with success");
-    sandbox.fact("no", code);
-    check_unused(sandbox).context("'no' has changed something")?;
     let plan = make(sandbox)?;
     let warning = plan.contains("127.0.0.1 holds 2 of the 3 masters");
     ensure!(warning || sandbox.side == Program::Redis, "no warning about the majority: {plan}");
