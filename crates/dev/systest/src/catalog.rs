@@ -2,11 +2,9 @@
 
 use crate::options::Options;
 use crate::soak::{
-    aof_kill, aof_load, aof_rewrite, applications, backups, collections, disk_faults,
-};
-use crate::soak::{chain, proxy_load, sentinels, slow_backup, twemproxy, upgrade};
-use crate::soak::{
-    deployments, full_sync, layouts, lossless, many_clients, mixed, new_seeds, primary_restart,
+    aof_kill, aof_load, aof_rewrite, applications, backups, chain, collections, deployments,
+    disk_faults, full_sync, layouts, lossless, many_clients, mixed, new_seeds, primary_restart,
+    proxy_load, sentinels, slow_backup, twemproxy, upgrade,
 };
 use crate::tutorials;
 use anyhow::{Result, bail};

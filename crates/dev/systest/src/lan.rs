@@ -21,12 +21,7 @@ pub(crate) enum Host {
 
 impl Host {
     fn name(self) -> &'static str {
-        match self {
-            Host::A => "a",
-            Host::B => "b",
-            Host::C => "c",
-            Host::D => "d",
-        }
+        ["a", "b", "c", "d"][self as usize]
     }
 }
 

@@ -66,9 +66,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     layers::check(&sources, &mut findings);
     cycles::check(&sources, &mut findings);
     doc_links::check(&sources, &mut findings);
-    let unbuilt = unimplemented_commands::count_unimplemented();
-    println!("{unbuilt} commands in the command table are not implemented");
-    findings.extend(unimplemented_commands::finding(unbuilt));
+    findings.extend(unimplemented_commands::check());
     let verdict = ratchet::apply_exceptions(&findings, options.shrink)?;
     for line in &verdict {
         println!("{line}");

@@ -82,10 +82,7 @@ fn report(name: &str, proxy: &Path, only: &str) -> Result<String> {
     let mut command = twemproxy::apart(PREPARE);
     command.arg(twemproxy::obtain()?.join("tests")).arg(proxy).args([RUNNER, only]);
     command.current_dir(&dir).env("PYTHONPATH", client).stderr(Stdio::inherit());
-    let output = command.output()?;
-    let (status, report) = (output.status, String::from_utf8(output.stdout)?);
-    ensure!(status.success(), "{report}the tests ended ({status}): see {}/log", dir.display());
-    Ok(report)
+    testkit::checked_output(&mut command).with_context(|| format!("see {}/log", dir.display()))
 }
 
 /// Prints the tests that did not pass, and returns the number of unexpected results.

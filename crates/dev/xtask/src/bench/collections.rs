@@ -360,26 +360,22 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
         links.push(one);
     }
-    let mut samples = vec![vec![Vec::new(); cases.len()]; servers.len()];
+    let mut samples = vec![vec![Vec::new(); servers.len()]; cases.len()];
     for round in 0..options.shape.rounds {
         eprintln!("round {} of {}", round + 1, options.shape.rounds);
-        for (index, case) in cases.iter().enumerate() {
-            for ((server, links), samples) in servers.iter().zip(&mut links).zip(&mut samples) {
+        for (case, samples) in cases.iter().zip(&mut samples) {
+            for ((server, links), samples) in servers.iter().zip(&mut links).zip(samples) {
                 if case.in_redis || server.name != "redis" {
-                    samples[index].push(sample(case, server, links)?);
+                    samples.push(sample(case, server, links)?);
                 }
             }
         }
     }
     let mut rows = vec![["case", "server", "CPU µs", "to valkey"].map(str::to_string).to_vec()];
     let mut missed = Vec::new();
-    for (index, case) in cases.iter().enumerate() {
-        let mut times = Vec::new();
-        for (server, samples) in servers.iter().zip(&samples) {
-            if !samples[index].is_empty() {
-                times.push((server, vec![median(samples[index].clone())]));
-            }
-        }
+    for (case, samples) in cases.iter().zip(samples) {
+        let measured = servers.iter().zip(samples).filter(|(_, samples)| !samples.is_empty());
+        let times = Vec::from_iter(measured.map(|(server, all)| (server, vec![median(all)])));
         if add_rows(&mut rows, case.name, &times, 3) > Some(case.target) {
             missed.push(case.name.to_string());
         }

@@ -45,10 +45,6 @@ fn start(program: &CommandLine, arguments: &str) -> Result<(Server, Connection)>
     Ok((server, client))
 }
 
-fn wait_for(client: &mut Connection, field: &str, value: &str) -> Result<()> {
-    try_wait_until(field, || Ok(client.info(field)? == value))
-}
-
 fn used_megabytes(client: &mut Connection) -> Result<f64> {
     Ok(client.info("used_memory")?.parse::<f64>()? / 1e6)
 }
@@ -81,10 +77,10 @@ fn stream(program: &CommandLine) -> Result<Vec<f64>> {
     send_all(&mut client, (0..2_000_000).map(entry))?;
     let began = Instant::now();
     client.query("BGSAVE")?;
-    wait_for(&mut client, "rdb_bgsave_in_progress", "0")?;
+    try_wait_until("the save ends", || Ok(client.info("rdb_bgsave_in_progress")? == "0"))?;
     let saving = began.elapsed().as_secs_f64();
     let (replica, mut client) = start(program, &format!("--replicaof 127.0.0.1 {}", server.port))?;
-    wait_for(&mut client, "master_link_status", "up")?;
+    try_wait_until("the sync ends", || Ok(client.info("master_link_status")? == "up"))?;
     let peak = (replica.peak_mebibytes() << 20) as f64 / 1e6;
     Ok(vec![saving, cpu::used_by(replica.pid())?.as_secs_f64(), peak])
 }
@@ -111,13 +107,13 @@ fn groups(program: &CommandLine) -> Result<Vec<f64>> {
 /// Three primaries and three replicas without clients, for 10 s.
 fn idle_cluster(program: &CommandLine) -> Result<Vec<f64>> {
     const PERIOD: Duration = Duration::from_secs(10);
-    let start = |_| start(program, "--cluster-enabled yes --cluster-port {bus}");
-    let (servers, mut clients): (Vec<_>, Vec<_>) = (0..6).map(start).collect::<Result<_>>()?;
+    let node = program.with("--cluster-enabled yes --cluster-port {bus}");
+    let servers: Vec<Server> = (0..6).map(|_| node.start()).collect::<Result<_>>()?;
     cluster::form(&Vec::from_iter(&servers), 3)?;
     for primary in 0..3 {
         cluster::replicate(&servers[primary + 3], &servers[primary])?;
     }
-    clients[3..].iter_mut().try_for_each(|client| wait_for(client, "master_link_status", "up"))?;
+    servers[3..].iter().try_for_each(|node| node.try_wait_for_info("master_link_status", "up"))?;
     sleep(Duration::from_secs(3));
     let used = || servers.iter().map(|node| cpu::used_by(node.pid())).sum::<Result<Duration>>();
     let before = used()?;

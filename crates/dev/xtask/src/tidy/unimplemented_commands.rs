@@ -10,14 +10,12 @@ pub(crate) const PATH: &str = "crates/protocol/wire/src/command/table.rs";
 /// See [`PATH`].
 pub(crate) const RULE: &str = "unbuilt";
 
-/// Counts the unimplemented commands, excluding Sentinel-only ones.
-pub(crate) fn count_unimplemented() -> usize {
+/// Prints the count, without Sentinel-only commands, and returns it for the exception list.
+pub(crate) fn check() -> Option<Finding> {
     let of_servers = |command: &&Command| !command.flags.has(flag::ONLY_SENTINEL);
-    wire::command::all().iter().filter(of_servers).filter(|command| !command.implemented).count()
-}
-
-/// Returns the count as a finding, to compare with the exception list.
-pub(crate) fn finding(unbuilt: usize) -> Option<Finding> {
+    let commands = wire::command::all().iter().filter(of_servers);
+    let unbuilt = commands.filter(|command| !command.implemented).count();
+    println!("{unbuilt} commands in the command table are not implemented");
     let message = format!("{unbuilt} commands without a handler");
     let (path, line, size) = (PATH.to_string(), 0, Some(unbuilt));
     (unbuilt > 0).then_some(Finding { path, rule: RULE, line, size, message })

@@ -4,7 +4,7 @@ use crate::lan::{Host, Lan};
 use anyhow::{Result, ensure};
 use std::fs;
 use std::time::Duration;
-use testkit::connection::{Address, check_field, field};
+use testkit::connection::{Address, check_field};
 use testkit::sentinel::{self, NAME};
 use testkit::{
     Program, Server, ServerOptions, cluster, eventually, lossless, ports, replication,
@@ -252,11 +252,6 @@ impl Deployment<'_> {
             ensure!(is_complete, "port {} reports:\n{nodes}", node.port);
         }
         Ok(())
-    }
-
-    /// Whether a server reports that it is a primary.
-    pub(super) fn is_primary(&self, index: usize) -> Result<bool> {
-        Ok(field(&self.servers[index].query("INFO replication")?, "role") == Some("master"))
     }
 
     /// Waits until another server is a primary, without contacting the old one.

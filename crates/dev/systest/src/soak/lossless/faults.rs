@@ -261,7 +261,9 @@ fn kill_behind_cut(
     } else {
         deployment.wait_for_successor(primary)?;
     }
-    let is_wrong = lossless && falls_behind && deployment.is_primary(replica)?;
-    ensure!(!is_wrong, "the out-of-sync replica was promoted");
+    if lossless && falls_behind {
+        let role = deployment.servers[replica].connect()?.info("role")?;
+        ensure!(role != "master", "the out-of-sync replica was promoted");
+    }
     Ok(())
 }

@@ -129,11 +129,9 @@ impl Cluster {
         self.nodes[node].server.connect()?.ask(line)
     }
 
-    /// What a node must answer with OK.
+    /// Fails unless a node replies with OK.
     pub(super) fn must(&self, node: usize, line: &str) -> Result<()> {
-        let reply = self.ask(node, line)?;
-        ensure!(reply == "OK", "{line}: {reply}");
-        Ok(())
+        self.nodes[node].server.connect()?.expect_ok(&Vec::from_iter(line.split(' ')))
     }
 
     /// The cluster as a node sees it.

@@ -4,9 +4,9 @@ use super::deployment::{Deployment, Kind};
 use crate::soak::compare::{self, Content, check_equal};
 use anyhow::{Context, Result, ensure};
 use std::ops::Range;
+use testkit::Server;
 use testkit::client::request;
 use testkit::connection::text;
-use testkit::{Server, try_wait_until};
 use wire::value::Value;
 
 /// The number of hash tags. Each has one key of every type.
@@ -25,12 +25,9 @@ pub(super) fn populate(deployment: &Deployment) -> Result<()> {
     }
     deployment.wait_for_replication()?;
     for server in &deployment.servers {
-        let mut server = server.connect()?;
         server.query("BGREWRITEAOF")?;
-        try_wait_until("the AOF is rewritten", || {
-            let fields = ["aof_rewrite_scheduled", "aof_rewrite_in_progress"];
-            Ok(server.info(fields[0])? == "0" && server.info(fields[1])? == "0")
-        })?;
+        server.try_wait_for_info("aof_rewrite_scheduled", "0")?;
+        server.try_wait_for_info("aof_rewrite_in_progress", "0")?;
     }
     write(deployment, TAGS / 2..TAGS)
 }
