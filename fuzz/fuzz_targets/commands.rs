@@ -92,7 +92,9 @@ fuzz_target!(|steps: Vec<Step>| {
     config.apply("databases", &["4"]).expect("a directive");
     let mut bench = Bench::new(config);
     let clients = [ConnId(1), ConnId(2)];
-for conn in clients.iter() { bench.connect(*conn); }
+    for conn in clients.iter() {
+        bench.connect(*conn);
+    }
     let all = wire::command::all();
     for step in steps.iter().take(200) {
         match step {

@@ -71,10 +71,19 @@ fn saved(stream: &Stream) -> Vec<u8> {
 /// Its entries, which must be the same from either end.
 fn entries(stream: &Stream) -> Vec<(Id, Vec<Vec<u8>>)> {
     let all = stream.log.from(Id::MIN);
-    let all = all.map(|entry| (entry.id, entry.pairs().flatten().map(|word| word.to_vec()).collect()));
+    let all =
+        all.map(|entry| (entry.id, entry.pairs().flatten().map(|word| word.to_vec()).collect()));
     let all: Vec<_> = all.collect();
-    assert!(stream.log.back_from(Id::MAX).map(|entry| entry.id).eq(all.iter().rev().map(|entry| entry.0)));
-    assert!(all.len() == stream.log.len() && all.iter().all(|entry| stream.log.get(entry.0).is_some()));
+    assert!(
+        stream
+            .log
+            .back_from(Id::MAX)
+            .map(|entry| entry.id)
+            .eq(all.iter().rev().map(|entry| entry.0))
+    );
+    assert!(
+        all.len() == stream.log.len() && all.iter().all(|entry| stream.log.get(entry.0).is_some())
+    );
     all
 }
 

@@ -79,7 +79,7 @@ pub(crate) struct Recovery {
     /// How many replicas Sentinels could have promoted during a clean restart.
     candidates: usize,
     /// The group ID that this server's primary was going to create.
-    pub(crate) inherited_group: Option<GroupId>,
+    inherited_group: Option<GroupId>,
 }
 
 enum Stage {

@@ -98,7 +98,7 @@ impl Node {
     /// same one, so that the two still recognize each other.
     fn proposed_group(&self) -> Option<GroupId> {
         let own = || parse_group_id(self.run_id.as_bytes().last_chunk::<16>()?);
-        self.recovery.inherited_group.or_else(own)
+        self.recovery.inherited_group().or_else(own)
     }
 
     /// A replica takes its primary's ID, or loses its own if the primary has none.
@@ -106,7 +106,7 @@ impl Node {
         if let Some(reply) =
             self.primary_link.link().and_then(Link::group).filter(|_| !self.role.is_copying())
         {
-            self.recovery.inherited_group = reply.strip_prefix(b"+OK ").and_then(parse_group_id);
+            self.recovery.inherit_group(reply.strip_prefix(b"+OK ").and_then(parse_group_id));
             self.set_group(reply.strip_prefix(b"+").and_then(parse_group_id), out);
         }
     }
@@ -120,7 +120,7 @@ impl Node {
         }
         if self.role.is_primary() && self.recovery.group_mut().watch().is_none() {
             // A replica that was detached without Sentinels is the start of another deployment.
-            self.recovery.inherited_group = None;
+            self.recovery.inherit_group(None);
         }
         let is_established = self.role.is_primary()
             && now.mono.since(self.started) > ID_WAIT

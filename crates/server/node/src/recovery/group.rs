@@ -147,6 +147,14 @@ impl Recovery {
         &mut self.disk.record.group
     }
 
+    pub(crate) fn inherited_group(&self) -> Option<GroupId> {
+        self.inherited_group
+    }
+
+    pub(crate) fn inherit_group(&mut self, id: Option<GroupId>) {
+        self.inherited_group = id;
+    }
+
     /// The primary from which a replica's data has come.
     pub(crate) fn last_primary(&self) -> Option<&Target> {
         self.disk.record.primary.as_ref()

@@ -1,5 +1,6 @@
 //! Servers that return from a restart or a partition with incomplete knowledge of their shard.
 
+use super::deployment::Deployment;
 use super::fixtures::{SETTLING, fail, lossless_shape, partition, start, three_hosts};
 use super::plan::DeploymentSpec;
 use crate::server::PORT;
@@ -53,4 +54,19 @@ fn the_only_copy_stays_in_sync_across_a_shutdown_just_after_a_full_disk() {
     site.restart(0);
     site.run(SETTLING).unwrap();
     assert_eq!(show(&site.request(0, "GET k").unwrap()), "v");
+}
+
+#[test]
+fn a_primary_that_is_replaced_before_its_group_id_has_spread_rejoins() {
+    let down_after = Span::secs(2);
+    let shape = DeploymentSpec { lossless: None, down_after, ..lossless_shape(1, false) };
+    let mut site = Deployment::new(1, &shape);
+    site.run(Span::secs(5)).unwrap();
+    assert!(site.programs[0].field("sentinel_group").is_some());
+    assert_eq!(site.programs[1].field("sentinel_group"), None);
+    partition(&mut site, 0);
+    site.run(Span::secs(40)).unwrap();
+    site.world.heal_all();
+    site.run(Span::secs(40)).unwrap();
+    assert_eq!(site.programs[0].field("master_link_status"), Some("up"));
 }
