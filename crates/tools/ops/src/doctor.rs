@@ -1,7 +1,7 @@
 //! `holdfast doctor`: reports the risks of a deployment and explains its recent failovers.
 //!
-//! [`risks`] and [`failovers`] are pure functions of a [`Deployment`]. The dashboard shows the same
-//! three things.
+//! [`risks`] and [`failovers`] are pure functions of a [`survey::Deployment`]. The dashboard shows
+//! the same three things.
 //!
 //! Nothing here changes a server's data or configuration.
 
