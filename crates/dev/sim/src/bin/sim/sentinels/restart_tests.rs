@@ -61,10 +61,12 @@ fn a_primary_that_is_replaced_before_its_group_id_has_spread_rejoins() {
     let down_after = Span::secs(2);
     let shape = DeploymentSpec { lossless: None, down_after, ..lossless_shape(1, false) };
     let mut site = Deployment::new(1, &shape);
-    site.run(Span::secs(5)).unwrap();
-    assert!(site.programs[0].field("sentinel_group").is_some());
-    assert_eq!(site.programs[1].field("sentinel_group"), None);
+    // The primary creates the ID 3 s after its start, which is 2 s after the Sentinels'.
+    site.run(Span::millis(1900)).unwrap();
     partition(&mut site, 0);
+    site.run(Span::millis(1800)).unwrap();
+    let has_id = |server: usize| site.programs[server].field("sentinel_group").is_some();
+    assert_eq!([0, 1, 2].map(has_id), [true, false, false]);
     site.run(Span::secs(40)).unwrap();
     site.world.heal_all();
     site.run(Span::secs(40)).unwrap();
