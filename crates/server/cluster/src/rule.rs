@@ -79,6 +79,8 @@ listed! {
         OutdatedClaim,
         /// A packet that a newer one has overtaken changes no role or slot.
         PacketOrder,
+        /// A second process with a member's ID is ignored while the first one answers.
+        OneProcess,
         /// The target of a migration takes a slot only after the source has released it.
         Release,
         /// It keeps that slot against a later epoch of the source's shard.

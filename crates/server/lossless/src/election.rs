@@ -138,6 +138,8 @@ pub(crate) struct Election {
     pub(crate) lease: Span,
     /// The copy comes from files, which may be an old snapshot.
     pub(crate) is_unconfirmed: bool,
+    /// It no longer waits for the other members, which have been absent for too long.
+    pub(crate) has_waited: bool,
     /// The result of comparing such a copy with those of the running servers.
     comparison: Comparison,
     /// The witnesses know no shard of this server, so it founds one once its files are saved.
@@ -195,6 +197,7 @@ impl Election {
             led: None,
             lease: LEASE,
             is_unconfirmed: false,
+            has_waited: false,
             comparison: Comparison::Verified,
             is_founding: false,
         }
@@ -415,7 +418,7 @@ impl Election {
     ) -> Result<bool, Failure> {
         let replaces_set = matches!(self.motive, Motive::Takeover { .. } | Motive::Empty);
         if self.is_unconfirmed && record.is_enabled && !replaces_set && Rule::Compare.applies() {
-            self.comparison = Comparison::of(record, answers, facts, self.began);
+            self.comparison = Comparison::of(record, answers, facts, self.has_waited);
         }
         match &self.comparison {
             Comparison::Behind(name) => Err(Failure::Behind(name.clone())),

@@ -36,6 +36,9 @@ const MAX_AGE: Span = Span::secs(2);
 const ELECTION_TIME: Span = Span::millis(1500);
 /// The delay between the replicas that stand by themselves, in the order of the record.
 const RANK_DELAY: Span = Span::millis(200);
+/// How long a copy that comes from files waits for another in-sync copy to compare itself with. A
+/// late host must not cost its writes, and a lost one must not stop the shard for good.
+pub const ARRIVAL_TIME: Span = Span::secs(60);
 /// How many forgotten shards are remembered.
 const MAX_FORGOTTEN: usize = 8;
 
@@ -113,6 +116,8 @@ pub struct Protocol {
     confirmation: Confirmation,
     /// When a copy that comes from files had been loaded.
     loaded_at: Option<Instant>,
+    /// Since when such a copy has reached the witnesses, and no other in-sync copy has.
+    alone_since: Option<Instant>,
 }
 
 /// Whether the copy is known not to be an old snapshot.
@@ -160,6 +165,7 @@ impl Protocol {
             presence: None,
             confirmation: Confirmation::Confirmed,
             loaded_at: None,
+            alone_since: None,
         }
     }
 
@@ -490,6 +496,7 @@ impl Protocol {
         election.led = led;
         election.lease = self.lease;
         election.is_unconfirmed = self.confirmation != Confirmation::Confirmed;
+        election.has_waited = self.alone_since.is_some_and(|since| now >= since + ARRIVAL_TIME);
         match election.advance(&self.views, facts, &mut self.rng, now) {
             Progress::Waiting => None,
             Progress::Found(record) => {

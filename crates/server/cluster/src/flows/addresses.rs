@@ -31,8 +31,8 @@ impl Cluster {
             None => {
                 let mut member = Member::new(id, flag::PRIMARY, now.mono);
                 member.set_address(address);
-                self.forgotten.readmit(id);
                 self.members.add(member);
+                self.readmit(now, id, out);
                 self.view.dirty = true;
             }
         }

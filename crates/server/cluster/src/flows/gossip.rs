@@ -15,9 +15,14 @@ const TOLERANCE: u64 = 500_000;
 const MIN_RANDOM: usize = 3;
 
 impl Cluster {
-    /// Builds a gossip section: random members, and all that are PFAIL or have exited. As in Redis,
-    /// a tenth of the members are chosen, unless the section `is_brief`.
-    pub(crate) fn gossip(&mut self, to: Option<MemberKey>, is_brief: bool) -> Vec<Gossip> {
+    /// Builds a gossip section: random members, and all that are PFAIL, have exited or have been
+    /// readmitted. As in Redis, a tenth of the members are chosen, unless the section `is_brief`.
+    pub(crate) fn gossip(
+        &mut self,
+        now: Now,
+        to: Option<MemberKey>,
+        is_brief: bool,
+    ) -> Vec<Gossip> {
         let fit = |member: &Member| {
             !member.is(flag::HANDSHAKE | flag::NO_ADDRESS | flag::PFAIL)
                 && (member.conn().is_some() || member.slots() > 0)
@@ -43,6 +48,10 @@ impl Cluster {
         }
         keys.truncate(wanted);
         keys.append(&mut suspects);
+        for (id, _) in self.forgotten.readmissions(now.mono) {
+            let is_missing = |key: &MemberKey| Some(*key) != to && !keys.contains(key);
+            keys.extend(self.members.key(id).filter(is_missing));
+        }
         keys.iter().filter_map(|key| self.members.get(*key)).map(entry).collect()
     }
 

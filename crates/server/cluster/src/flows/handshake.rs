@@ -92,7 +92,7 @@ impl Cluster {
             member.set(header.flags & (flag::PRIMARY | flag::REPLICA), true);
             member.times.last_received = Some(now.mono);
             self.members.rename(key, id);
-            self.forgotten.readmit(id);
+            self.readmit(now, id, out);
             out.log(Level::Debug, format_args!("Handshake with node {id} completed."));
             self.refresh_known_peer(now, key, header);
             return true;
@@ -109,6 +109,14 @@ impl Cluster {
             return false;
         }
         true
+    }
+
+    /// Lifts the ban of a new member, on all nodes at once: a replica that some do not know could
+    /// not replace its primary.
+    pub(crate) fn readmit(&mut self, now: Now, id: NodeId, out: &mut Out) {
+        if self.forgotten.readmit(id) {
+            self.broadcast_pong(now, out);
+        }
     }
 
     fn refresh_known_peer(&mut self, now: Now, key: MemberKey, header: &Header) {

@@ -468,7 +468,7 @@ impl Cluster {
         let is_brief = peer.is_some_and(|member| {
             is_announcement || member.is_voter() && self.members.me().is_voter()
         });
-        let gossip = self.gossip(to, is_brief);
+        let gossip = self.gossip(now, to, is_brief);
         let extensions = self.extensions(now, conn, known);
         let body = Body::Touch { touch, gossip, extensions };
         let mut header = self.header(own_flags);

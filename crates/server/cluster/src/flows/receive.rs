@@ -6,7 +6,7 @@ use crate::members::{Member, MemberKey, NodeAddress};
 use crate::message::Message;
 use crate::rule::Rule;
 use crate::topology::Progress;
-use machine::{ConnId, Level, Now, Out};
+use machine::{ConnId, Level, Now, Out, Span};
 use wire::bus::{
     Body, Gossip, Handoff, Header, HeartbeatKind, Packet, decode_light, flag, own_flag,
 };
@@ -18,11 +18,15 @@ fn is_recovering(header: &Header) -> bool {
 
 /// An epoch further ahead than this indicates corruption or an attack.
 const MAX_EPOCH_JUMP: u64 = 1 << 32;
+/// How long a member has to answer a PING before a new process at another address replaces it.
+const CLONE_CHECK: Span = Span::secs(1);
 
 impl Cluster {
     pub(crate) fn handle_packet(&mut self, now: Now, conn: ConnId, packet: Packet, out: &mut Out) {
         let Packet { header, body } = packet;
-        if self.intercept_given_up(now, conn, (&header, &body), out) {
+        if self.intercept_given_up(now, conn, (&header, &body), out)
+            || self.intercept_clone(now, conn, &header, out)
+        {
             return;
         }
         let sender = self.sender(conn, &header);
@@ -86,6 +90,33 @@ impl Cluster {
             // Outdated handoffs and other packets from unknown nodes are ignored.
             _ => {}
         }
+    }
+
+    /// Closes the link of a process that has a running member's ID on another host or port. Its
+    /// packets would look like that member's restart. Returns whether the sender is such a process.
+    fn intercept_clone(&mut self, now: Now, conn: ConnId, header: &Header, out: &mut Out) -> bool {
+        let Some(key) = self.members.key(NodeId(header.sender)) else { return false };
+        let member = self.members.known(key);
+        let (Some(original), Some(boot), Some(own)) = (member.conn(), member.boot, header.holdfast)
+        else {
+            return false;
+        };
+        let host = |conn| self.links.get(conn).and_then(|link| link.remote);
+        let has_moved =
+            host(conn) != host(original) || header.bus_port != member.address().bus_port;
+        let is_other = own.boot_id != boot && conn != original && has_moved;
+        let is_silent = member.times.ping_sent.is_some_and(|at| now.mono.since(at) > CLONE_CHECK);
+        if !is_other || is_silent || !self.rules.applies(Rule::OneProcess) {
+            return false;
+        }
+        if member.times.ping_sent.is_none() {
+            let text = "Ignoring a new process while the earlier one is connected: node";
+            out.log(Level::Verbose, format_args!("{text} {}", member.id()));
+            self.send_heartbeat(now, original, HeartbeatKind::Ping, 0, out);
+        }
+        self.links.open.remove(&conn);
+        out.close(conn);
+        true
     }
 
     fn is_valid_handoff(&self, key: MemberKey, header: &Header, config_epoch: u64) -> bool {

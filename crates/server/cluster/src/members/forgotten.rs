@@ -47,9 +47,11 @@ impl Forgotten {
         is_current
     }
 
-    /// The node has been added back by a handshake or by its deployment.
-    pub(crate) fn readmit(&mut self, id: NodeId) {
-        self.readmitted.extend(self.banned.remove(&id).map(|until| (id, until + BAN_SPREAD)));
+    /// The node has been added by a handshake or by its deployment. Returns whether it was banned.
+    pub(crate) fn readmit(&mut self, id: NodeId) -> bool {
+        let Some(until) = self.banned.remove(&id) else { return false };
+        self.readmitted.insert(id, until + BAN_SPREAD);
+        true
     }
 
     /// A peer has added the node back. Otherwise only that peer would know it, and would be unable

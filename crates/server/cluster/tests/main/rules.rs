@@ -40,6 +40,7 @@ fn case(rule: Rule) -> (fn(), &'static str) {
             failover_races::an_election_winner_that_announces_late_waits_for_its_rival,
             "it writes",
         ),
+        Rule::OneProcess => (a_clone_of_a_primary_starts, TWO_WRITERS),
         Rule::ReplacedEmpty => (an_empty_primary_misses_its_successor, "both import keys"),
         Rule::OneVote => (two_shards_fail_over_at_once, "two winners in one epoch"),
         Rule::SavedVote => (single_faults::no_vote_is_given_twice_in_an_epoch, "is not saved"),
@@ -217,6 +218,16 @@ fn two_shards_fail_over_at_once() {
     };
     rig.wait("two failovers", BOUND, |rig| !rig.is_replica(3) && !rig.is_replica(4));
     assert_ne!(epoch(&rig, 3), epoch(&rig, 4), "two winners in one epoch");
+}
+
+/// Server 5 starts from the files of server 0.
+fn a_clone_of_a_primary_starts() {
+    let mut rig = Rig::running(1);
+    rig.kill(5);
+    rig.world.copy_disk(rig.servers[0].host, rig.servers[5].host);
+    rig.restart(5);
+    rig.run(BOUND);
+    assert_writer(&rig, 0);
 }
 
 fn a_minority_forces_a_failover() {

@@ -7,10 +7,6 @@ use crate::facts::Facts;
 use crate::presence::{CopyState, Presence};
 use crate::record::{Member, Record};
 use crate::views::Answer;
-use machine::{Instant, Span};
-
-/// How long a candidate waits for the first other member to contact the witnesses.
-const ARRIVAL_TIME: Span = Span::secs(1);
 
 /// How a candidate's copy compares with those of the other servers of its shard.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,12 +25,13 @@ pub(super) enum Comparison {
 }
 
 impl Comparison {
-    /// Compares by the `answers` of the witnesses to an election that began at `began`.
+    /// Compares by the `answers` of the witnesses. `has_waited`: the other members have been absent
+    /// for so long that they count as lost.
     pub(super) fn of(
         record: &Record,
         answers: &[&Answer],
         facts: &Facts<'_>,
-        began: Instant,
+        has_waited: bool,
     ) -> Self {
         // A copy deletes the marker of a clean shutdown before it stands. Only a first record can
         // be from an election that was interrupted, so that its candidate never knew of it.
@@ -66,18 +63,19 @@ impl Comparison {
         if let Some(other) = present.clone().find(is_loading).or(primary) {
             return Comparison::Awaits(other.name.clone());
         }
-        let members = record.members.iter().filter(|member| member.copy != facts.copy);
-        let is_present =
-            |member: &&Member| present.clone().any(|other| other.name == member.identity.name());
-        let (compared, absent): (Vec<&Member>, Vec<&Member>) = members.partition(is_present);
+        let mut members = record.members.iter().filter(|member| member.copy != facts.copy);
+        let is_absent =
+            |member: &&Member| present.clone().all(|other| other.name != member.identity.name());
+        let is_compared = present.clone().any(|other| record.lists(other.copy));
         // Witnesses of release 0.3 report no one.
         let is_reported = answers.iter().any(|answer| answer.reply.attendance.is_some());
-        let has_waited = answers.iter().any(|answer| answer.asked >= began + ARRIVAL_TIME);
-        match absent.first() {
-            Some(member) if compared.is_empty() && is_reported && !has_waited => {
+        // Nothing is acknowledged in a term after its primary has been shut down.
+        let has_whole_term = has_led && facts.shutdown_term == Some(record.term);
+        match members.find(is_absent) {
+            Some(member) if is_reported && !(is_compared || has_whole_term || has_waited) => {
                 Comparison::Awaits(member.identity.name())
             }
-            None if !compared.is_empty() && ahead.count() == 0 => Comparison::Verified,
+            None if is_compared && ahead.count() == 0 => Comparison::Verified,
             _ => Comparison::Unverified,
         }
     }

@@ -47,6 +47,11 @@ impl Protocol {
         if matches!(self.confirmation, Confirmation::CatchingUp(goal) if position >= goal) {
             self.confirmation = Confirmation::Confirmed;
         }
+        let mut others = self.views.answers().flat_map(|answer| answer.others());
+        let is_alone = self.confirmation != Confirmation::Confirmed
+            && self.has_witness_majority(now)
+            && !others.any(|other| record.lists(other.copy));
+        self.alone_since = is_alone.then(|| self.alone_since.unwrap_or(now));
         let can_stand = facts.acknowledged.is_some() && !facts.is_disk_stalled;
         let is_preparing = self.confirmation == Confirmation::Missing
             && now.since(*self.loaded_at.get_or_insert(now)) < PREPARATION_TIME;
@@ -67,6 +72,11 @@ impl Protocol {
             position: Position { offset: facts.last_write.min(position.offset), ..position },
             is_unconfirmed: self.confirmation != Confirmation::Confirmed,
         });
+    }
+
+    /// Whether the copy comes from files, and no other in-sync copy is running.
+    pub fn is_alone(&self) -> bool {
+        self.alone_since.is_some()
     }
 
     /// Whether a witness suspects that this process has started from a running server's files.

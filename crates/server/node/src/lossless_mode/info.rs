@@ -3,7 +3,7 @@
 use super::{HeldReplies, LosslessMode};
 use authority::mode::Supersession;
 use cluster::NodeId;
-use lossless::{Address, DataTerm, Member, Record, Tenure, WitnessState};
+use lossless::{ARRIVAL_TIME, Address, DataTerm, Member, Record, Tenure, WitnessState};
 use machine::{Instant, Level, Out};
 use std::fmt::Display;
 
@@ -216,6 +216,12 @@ impl LosslessMode {
             let record = self.protocol.record()?;
             let members = addresses(&record.members);
             Some(("lost", format!("No copy of the in-sync set ({members}) is serving. {RECOVER}")))
+        } else if self.protocol.is_alone() && self.is_in_sync() {
+            blocked(&format!(
+                "This node has started from its files, and waits up to {} s for another in-sync \
+                 copy, which may have later writes. Start the other servers",
+                ARRIVAL_TIME.as_millis() / 1000
+            ))
         } else if cx.is_primary {
             blocked("The witnesses have not confirmed this node as the primary")
         } else if self.upstream.is_asynchronous() {

@@ -29,6 +29,10 @@ fn record() -> Record {
     Record::parse(RECORD).unwrap()
 }
 
+fn behind() -> Failure {
+    Failure::Behind("n2".into())
+}
+
 impl Shard {
     fn without(rule: Option<Rule>) -> Self {
         REMOVED.set(rule);
@@ -141,10 +145,25 @@ fn a_snapshot_waits_for_a_loading_replica_and_is_not_elected() {
         shard.run(20_000);
         shard.servers[replica].is_loading = false;
         shard.run(2000);
-        let refusal = Event::NotElected(Motive::Vacancy, Failure::Behind("n2".into()));
+        let refusal = Event::NotElected(Motive::Vacancy, behind());
         assert_eq!(shard.has_event(restored, &refusal), rule.is_none());
         assert_eq!(shard.is_elected(restored), rule.is_some());
     }
+}
+
+#[test]
+fn a_snapshot_waits_for_a_minute_after_a_replica_was_last_present() {
+    let mut shard = Shard::without(None);
+    let restored = shard.start(0, 10);
+    for is_loading in [true, false] {
+        shard.run(55_000);
+        let replica = shard.start(1, 99);
+        shard.servers[replica].is_loading = is_loading;
+        shard.run(1000);
+        shard.servers.truncate(1);
+    }
+    assert!(shard.has_event(restored, &Event::NotElected(Motive::Vacancy, behind())));
+    assert!(!shard.is_elected(restored));
 }
 
 #[test]
@@ -184,7 +203,7 @@ fn an_election_without_a_comparison_is_marked_in_the_record() {
         if is_replica_running {
             shard.start(1, 10);
         }
-        shard.run(2000);
+        shard.run(if is_replica_running { 2000 } else { 61_000 });
         assert!(shard.is_elected(primary));
         let record = shard.servers[primary].protocol.record().unwrap();
         assert_eq!(record.may_lack_writes_of(data_term, 11), !is_replica_running);
@@ -197,6 +216,7 @@ fn a_clone_stops_and_does_not_depose_its_original() {
     for rule in [None, Some(Rule::OneProcess)] {
         let mut shard = Shard::without(rule);
         let original = shard.start(0, 10);
+        shard.start(1, 10);
         shard.run(2000);
         let clone = shard.start(0, 10);
         shard.run(5000);
@@ -211,6 +231,7 @@ fn a_clone_stops_and_does_not_depose_its_original() {
 fn a_restart_after_a_power_loss_is_not_taken_for_a_clone() {
     let mut shard = Shard::without(None);
     let old = shard.start(0, 10);
+    shard.start(1, 10);
     shard.run(2000);
     let new = shard.start(0, 10);
     shard.servers.remove(old);
@@ -227,6 +248,7 @@ fn one_witness_of_a_later_generation_stops_the_old_shard() {
         shard.witnesses[1].learn(&old.successor(generation, ShardId(0xb), keeper, own));
         shard.witnesses[1] = Witness::parse(&shard.witnesses[1].to_string(), shard.now).unwrap();
         let returned = shard.start(0, 10);
+        shard.servers[returned].shutdown_term = Some(old.term);
         shard.run(3000);
         let stop = Event::Superseded(Supersession::Recovery);
         assert_eq!(shard.has_event(returned, &stop), rule.is_none());

@@ -7,8 +7,6 @@ use machine::Span;
 
 /// The pod whose disk holds a snapshot.
 const SNAPSHOT: usize = MAX_SERVERS;
-/// The elections that a clone may cause in a shard before it has stopped.
-const MAX_ELECTIONS: u64 = 3;
 
 impl Site {
     pub(super) fn copy_disk(&mut self, from: usize, to: usize) {
@@ -40,7 +38,7 @@ impl Site {
         self.start(0, SNAPSHOT);
         self.run(Span::secs(8))?;
         let elections = self.highest_term() - term;
-        if elections > MAX_ELECTIONS {
+        if elections > 0 {
             return Err(format!("a clone of server {original} has caused {elections} elections"));
         }
         let is_lost = self.plan.persistence == Persistence::Always && self.rng.one_in(2);
