@@ -418,7 +418,11 @@ impl Election {
     ) -> Result<bool, Failure> {
         let replaces_set = matches!(self.motive, Motive::Takeover { .. } | Motive::Empty);
         if self.is_unconfirmed && record.is_enabled && !replaces_set && Rule::Compare.applies() {
-            self.comparison = Comparison::of(record, answers, facts, self.has_waited);
+            // Outside a cluster, a request may also be a Sentinel's.
+            let is_chosen = self.motive == Motive::Operator
+                || self.motive == Motive::Requested && facts.is_clustered;
+            self.comparison =
+                Comparison::of(record, answers, facts, !self.has_waited && !is_chosen);
         }
         match &self.comparison {
             Comparison::Behind(name) => Err(Failure::Behind(name.clone())),

@@ -564,7 +564,12 @@ impl LosslessMode {
     /// Stores the copy ID for the next process. The restart record must be written after this.
     pub(crate) fn shut_down(&mut self, ids: AofIds, now: Instant, out: &mut Out) {
         let term = self.protocol.record().map(|record| record.term);
-        let is_valid = !self.is_tainted() && self.provenance.origin.may_record_shutdown(term);
+        let origin = &self.provenance.origin;
+        // A clean shutdown must not vouch for a snapshot. A durable copy keeps its ID without one.
+        let may_be_snapshot = self.protocol.is_unconfirmed()
+            && self.copy.is_durable()
+            && origin.shutdown_term() != term;
+        let is_valid = !self.is_tainted() && origin.may_record_shutdown(term) && !may_be_snapshot;
         if self.is_engaged() && self.stage == Stage::Running && is_valid {
             self.copy.shut_down();
             self.save(ids, now, out);

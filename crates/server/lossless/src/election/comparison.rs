@@ -25,17 +25,18 @@ pub(super) enum Comparison {
 }
 
 impl Comparison {
-    /// Compares by the `answers` of the witnesses. `has_waited`: the other members have been absent
-    /// for so long that they count as lost.
+    /// Compares by the `answers` of the witnesses. `may_wait`: absent members may still arrive, and
+    /// no operator has chosen this copy.
     pub(super) fn of(
         record: &Record,
         answers: &[&Answer],
         facts: &Facts<'_>,
-        has_waited: bool,
+        may_wait: bool,
     ) -> Self {
         // A copy deletes the marker of a clean shutdown before it stands. Only a first record can
         // be from an election that was interrupted, so that its candidate never knew of it.
-        let has_led = record.primary().copy == facts.copy && record.version > 1;
+        let is_primary = record.primary().copy == facts.copy;
+        let has_led = is_primary && record.version > 1;
         if has_led && facts.shutdown_term.is_some_and(|term| term < record.term) {
             return Comparison::Rewound;
         }
@@ -70,9 +71,9 @@ impl Comparison {
         // Witnesses of release 0.3 report no one.
         let is_reported = answers.iter().any(|answer| answer.reply.attendance.is_some());
         // Nothing is acknowledged in a term after its primary has been shut down.
-        let has_whole_term = has_led && facts.shutdown_term == Some(record.term);
+        let has_whole_term = is_primary && facts.shutdown_term == Some(record.term);
         match members.find(is_absent) {
-            Some(member) if is_reported && !(is_compared || has_whole_term || has_waited) => {
+            Some(member) if is_reported && may_wait && !is_compared && !has_whole_term => {
                 Comparison::Awaits(member.identity.name())
             }
             None if is_compared && ahead.count() == 0 => Comparison::Verified,

@@ -48,7 +48,7 @@ impl Protocol {
             self.confirmation = Confirmation::Confirmed;
         }
         let mut others = self.views.answers().flat_map(|answer| answer.others());
-        let is_alone = self.confirmation != Confirmation::Confirmed
+        let is_alone = self.is_unconfirmed()
             && self.has_witness_majority(now)
             && !others.any(|other| record.lists(other.copy));
         self.alone_since = is_alone.then(|| self.alone_since.unwrap_or(now));
@@ -70,8 +70,13 @@ impl Protocol {
             copy: facts.copy,
             state,
             position: Position { offset: facts.last_write.min(position.offset), ..position },
-            is_unconfirmed: self.confirmation != Confirmation::Confirmed,
+            is_unconfirmed: self.is_unconfirmed(),
         });
+    }
+
+    /// Whether the copy comes from files that may be an old snapshot.
+    pub fn is_unconfirmed(&self) -> bool {
+        self.confirmation != Confirmation::Confirmed
     }
 
     /// Whether the copy comes from files, and no other in-sync copy is running.
@@ -81,8 +86,7 @@ impl Protocol {
 
     /// Whether a witness suspects that this process has started from a running server's files.
     pub(super) fn may_be_clone(&self) -> bool {
-        self.confirmation != Confirmation::Confirmed
-            && self.views.answers().any(|answer| answer.twin() != Twin::None)
+        self.is_unconfirmed() && self.views.answers().any(|answer| answer.twin() != Twin::None)
     }
 
     /// Why the witnesses' answers end this server's service, if they do.

@@ -199,9 +199,30 @@ fn an_old_snapshot_of_the_primary_is_not_elected_while_the_shard_is_down() {
         }
         d.wait(5, "lossless", "lost");
         d.restart(0);
+        d.world.run_for(lossless::ARRIVAL_TIME);
         assert_serves(&mut d, 0, "GET old", "2");
         d.wait(5, "master_link_status", "up");
     }
+}
+
+#[test]
+fn a_restored_primary_waits_for_its_late_replica_even_after_a_clean_restart() {
+    let mut d = shard(durable);
+    d.world.kill(d.machines[5]);
+    d.world.copy_disk(d.hosts[0], d.hosts[5]);
+    assert_eq!(d.ask(0, "INCR old"), ":2");
+    for server in [0, 1] {
+        d.world.kill(d.machines[server]);
+    }
+    d.world.copy_disk(d.hosts[5], d.hosts[0]);
+    d.restart(0);
+    d.wait(0, "lossless_witnesses_reachable", "3");
+    d.shut_down(0, "SHUTDOWN");
+    d.restart(0);
+    d.world.run_for(machine::Span::secs(50));
+    assert!(d.info(0, "lossless_reason").contains("waits up to 60 s for another in-sync copy"));
+    d.restart(1);
+    assert_serves(&mut d, 0, "GET old", "2");
 }
 
 #[test]

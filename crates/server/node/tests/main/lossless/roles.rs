@@ -114,6 +114,10 @@ fn a_shard_with_appendfsync_always_survives_a_total_power_failure() {
             d.restart(server);
         }
         assert_eq!(d.ask(survivor, "REPLICAOF NO ONE"), "OK");
+        if survivor == 0 {
+            // The command does nothing on a primary, which first waits for the other copy.
+            d.world.run_for(lossless::ARRIVAL_TIME);
+        }
         assert_serves(&mut d, survivor, "GET old", "2");
     }
 }
