@@ -15,7 +15,7 @@ pub(super) struct Requests(Vec<Request>);
 
 /// A command that waits.
 pub(crate) struct Request {
-    /// `None` once the client has disconnected. The change goes on.
+    /// `None` once the client has disconnected. A change that has begun goes on.
     pub(crate) conn: Option<ConnId>,
     pub(crate) goal: Goal,
     pub(crate) answer: Answer,

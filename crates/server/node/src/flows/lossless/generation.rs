@@ -15,6 +15,10 @@ impl Node {
     pub(super) fn enter_generations(&mut self, now: Now, out: &mut Out) {
         for mut request in self.lossless.take_requests(|goal| matches!(goal, Goal::Generation(_))) {
             let Goal::Generation(order) = &request.goal else { continue };
+            // The tool was interrupted. Its next run plans for the state that it finds.
+            if request.conn.is_none() {
+                continue;
+            }
             if let Err(why) = self.lossless.check_order(order) {
                 self.fail_requests(vec![request], why, out);
                 continue;

@@ -219,7 +219,7 @@ fn a_restored_primary_waits_for_its_late_replica_even_after_a_clean_restart() {
     d.wait(0, "lossless_witnesses_reachable", "3");
     d.shut_down(0, "SHUTDOWN");
     d.restart(0);
-    d.world.run_for(machine::Span::secs(50));
+    d.world.run_for(Span::secs(50));
     assert!(d.info(0, "lossless_reason").contains("waits up to 60 s for another in-sync copy"));
     d.restart(1);
     assert_serves(&mut d, 0, "GET old", "2");
