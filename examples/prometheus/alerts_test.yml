@@ -240,6 +240,19 @@ tests:
             exp_annotations:
               summary: "A replica of bad is connected but not in the in-sync set"
               description: "holdfast lossless status names it. Check its link, CPU and disk."
+  - name: HoldfastSickHost
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_lossless_health_info{job="holdfast", instance="bad", state="disk-slow"}', values: 1x30}
+      - {series: 'holdfast_lossless_health_info{job="holdfast", instance="good", state="ok"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastSickHost
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning, state: disk-slow}
+            exp_annotations:
+              summary: "The host of bad is sick: disk-slow"
+              description: "Repair or replace it. Its shard may not survive a second fault."
   - name: HoldfastLosslessWitnessDown
     interval: 1m
     input_series:

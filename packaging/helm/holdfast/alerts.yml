@@ -131,6 +131,13 @@ groups:
         annotations:
           summary: "A replica of {{ $labels.instance }} is connected but not in the in-sync set"
           description: "holdfast lossless status names it. Check its link, CPU and disk."
+      - alert: HoldfastSickHost
+        expr: holdfast_lossless_health_info{state!="ok"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The host of {{ $labels.instance }} is sick: {{ $labels.state }}"
+          description: "Repair or replace it. Its shard may not survive a second fault."
       - alert: HoldfastLosslessWitnessDown
         expr: holdfast_lossless_witness_up == 0 and on (job, instance) holdfast_lossless_serving == 1
         for: 5m

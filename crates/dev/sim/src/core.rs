@@ -126,7 +126,7 @@ impl Core {
             } else {
                 rng.between(50_000, 1_000_000)
             };
-            Link { latency, jitter: 0, bandwidth: None }
+            Link { latency, jitter: 0, bandwidth: None, loss: 0 }
         })
     }
 
@@ -140,7 +140,12 @@ impl Core {
             self.hosts[source.0].sent += size;
         }
         let transfer = link.bandwidth.map_or(0, |b| size * 1_000_000_000 / b.max(1));
-        let arrival = self.time + link.latency + jitter + transfer;
+        let mut arrival = self.time + link.latency + jitter + transfer;
+        let mut timeout = crate::network::FIRST_RETRANSMISSION;
+        while link.loss > 0 && self.rng.between(0, 100) < link.loss {
+            arrival += timeout;
+            timeout *= 2;
+        }
         let Some(stream_state) = self.network.streams.get_mut(&stream) else { return };
         let (number, arrival) = stream_state.ends[from].depart(arrival);
         self.schedule(arrival, SimEvent::Packet(InFlight { stream, from, number, packet }));

@@ -22,6 +22,10 @@ pub(crate) struct Disk {
     pub(crate) failing: bool,
     /// How many times longer everything takes, beyond the usual.
     pub(crate) slower: u64,
+    /// The nanoseconds that are added to each operation that must reach stable storage.
+    pub(crate) sync_delay: u64,
+    /// No operation begins before this time.
+    pub(crate) stalled_until: u64,
     /// How often the files have been copied to a new directory, which changes their times.
     pub(crate) copies: u64,
     /// A separate RNG, so that disk faults do not shift other random choices.
@@ -72,6 +76,8 @@ impl Disk {
             free_bytes: None,
             failing: false,
             slower: 0,
+            sync_delay: 0,
+            stalled_until: 0,
             copies: 0,
             rng: SimRng::new(seed),
         }

@@ -48,21 +48,22 @@ pub(crate) enum LogSync {
 impl Process {
     /// Queues a file operation.
     pub(crate) fn file(&mut self, ticket: Ticket, op: FileOp, core: &mut Core) {
+        let disk = &core.hosts[self.host.0].disk;
         let cost = match &op {
             FileOp::Sync { .. }
             | FileOp::Replace { .. }
             | FileOp::Overwrite { .. }
-            | FileOp::Rename { .. } => core.rng.between(200_000, 5_000_000),
+            | FileOp::Rename { .. } => core.rng.between(200_000, 5_000_000) + disk.sync_delay,
             FileOp::Append { range, .. } => 5_000 + range.len() as u64 / 2,
             FileOp::Read { len, .. } => 5_000 + *len as u64 / 4,
             _ => 20_000,
         };
         self.unfinished.insert(ticket);
-        let cost = cost * (1 + core.hosts[self.host.0].disk.slower);
+        let cost = cost * (1 + disk.slower);
         let (process, life) = (self.id, self.incarnation);
         let of_log = self.file_queues.is_of_log(&op);
         let queue = if of_log { &mut self.file_queues.logs } else { &mut self.file_queues.files };
-        *queue = (*queue).max(core.time);
+        *queue = (*queue).max(core.time).max(disk.stalled_until);
         if let (true, FileOp::Sync { file }) = (of_log, &op) {
             let sync = LogSync::Begins(*file, cost);
             let at = *queue;

@@ -11,6 +11,9 @@ pub(crate) const WINDOW: usize = 1 << 20;
 /// As in TCP, a receiver reports free space in steps and not after every read.
 const WINDOW_UPDATE: usize = WINDOW / 16;
 
+/// After how many nanoseconds a lost packet is first sent again. The time doubles with each loss.
+pub(crate) const FIRST_RETRANSMISSION: u64 = 200_000_000;
+
 /// How a link between two hosts behaves, in one direction.
 #[derive(Clone, Copy, Debug)]
 pub struct Link {
@@ -20,6 +23,8 @@ pub struct Link {
     pub jitter: u64,
     /// Bytes a second; none: no limit.
     pub bandwidth: Option<u64>,
+    /// The percentage of packets that are lost, and so delayed until they are sent again.
+    pub loss: u64,
 }
 
 /// Names a stream.

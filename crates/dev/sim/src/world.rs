@@ -371,6 +371,18 @@ impl World {
         self.core.hosts[host.0].disk.slower = times.max(1) - 1;
     }
 
+    /// Adds this time to each fsync of a host.
+    pub fn delay_fsync(&mut self, host: HostId, delay: Span) {
+        self.core.record(Some(host), format!("an fsync takes {} ms more", delay.as_millis()));
+        self.core.hosts[host.0].disk.sync_delay = delay.0;
+    }
+
+    /// Keeps a host's disk from beginning any operation for this long.
+    pub fn stall_disk(&mut self, host: HostId, span: Span) {
+        self.core.record(Some(host), format!("the disk stalls for {} ms", span.as_millis()));
+        self.core.hosts[host.0].disk.stalled_until = self.core.time + span.0;
+    }
+
     /// Fills a host's disk to the last byte, or makes room.
     pub fn fill_disk(&mut self, host: HostId, full: bool) {
         self.core.record(Some(host), format!("the disk is full: {full}"));

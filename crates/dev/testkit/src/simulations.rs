@@ -5,11 +5,11 @@
 pub type Mode = (&'static str, &'static str, u32, f64);
 
 /// All modes.
-pub const MODES: [Mode; 18] = [
+pub const MODES: [Mode; 19] = [
     ("simulation", "", 500, 0.05),
     ("subscribers", "--pubsub", 100, 0.05),
     ("proxies", "--proxies", 100, 0.05),
-    ("streams", "--streams", 20, 0.1),
+    ("streams", "--streams", 20, 0.05),
     ("outages", "--outages", 60, 0.1),
     ("sentinels", "--sentinels", 200, 0.05),
     ("migrations", "--migrations", 40, 0.05),
@@ -24,4 +24,5 @@ pub const MODES: [Mode; 18] = [
     ("lossless replication", "--lossless --replication", 56, 0.05),
     ("deployments", "--deployments", 40, 0.05),
     ("operator", "--operator", 40, 0.05),
+    ("sick hosts", "--sick-hosts", 42, 0.05),
 ];

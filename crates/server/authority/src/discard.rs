@@ -54,6 +54,12 @@ impl Proof {
         Proof(())
     }
 
+    /// The keys are the part of a damaged file that could be loaded. The file has been kept under
+    /// another name, and another copy of the lossless shard is serving.
+    pub fn of_damaged_file() -> Self {
+        Proof(())
+    }
+
     /// Decides whether a full resync may replace a replica's data.
     ///
     /// # Errors

@@ -320,6 +320,8 @@ pub enum FailoverCause {
     Timeout,
     /// The primary restarted, and its data may be stale.
     Restart,
+    /// The primary has asked to be replaced, because of its disk or its network.
+    Sick,
     /// CLUSTER FAILOVER or FAILOVER.
     Manual,
     /// CLUSTER FAILOVER FORCE.
@@ -339,6 +341,7 @@ impl FailoverCause {
             FailoverCause::Crash => "crash",
             FailoverCause::Timeout => "timeout",
             FailoverCause::Restart => "restart",
+            FailoverCause::Sick => "sick",
             FailoverCause::Manual => "manual",
             FailoverCause::Force => "force",
             FailoverCause::Takeover => "takeover",

@@ -102,7 +102,9 @@ impl<'o> Node<'o> {
 
     /// Whether the manager may make this replica the successor of `primary`.
     pub(crate) fn may_succeed(&self, primary: Node<'_>) -> bool {
-        self.is_electable && !primary.memory().is_too_much_for(self.max_memory)
+        self.is_electable
+            && self.sickness.is_none()
+            && !primary.memory().is_too_much_for(self.max_memory)
     }
 
     /// Whether it has the same data as `other`, by replication.

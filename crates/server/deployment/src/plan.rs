@@ -69,7 +69,15 @@ fn plan(seen: &Observation<'_>) -> Planned {
     witnesses::spread(seen, &layout)?;
     copies::forget(seen)?;
     slots::spread_primaries(seen, &layout)?;
+    seen.nodes.iter().copied().try_for_each(check_sickness)?;
     seen.absent.first().map_or(Ok(()), |absent| Err(Next::Problem(absent.why.clone())))
+}
+
+fn check_sickness(node: Node<'_>) -> Planned {
+    match node.sickness {
+        Some(sickness) => Err(Next::Problem(format!("{node} {}", sickness.description()))),
+        None => Ok(()),
+    }
 }
 
 fn check_permission(seen: &Observation<'_>) -> Planned {
@@ -97,6 +105,7 @@ fn check_health(seen: &Observation<'_>, layout: &Layout<'_>) -> Planned {
     problem.map_or(Ok(()), |why| Err(Next::Problem(why)))?;
     let is_busy = |node: &Node<'_>| node.is_starting || node.is_busy || node.is_changing_witnesses;
     let wait = if let Some(node) = layout.shards.iter().find_map(layout::Shard::syncing) {
+        check_sickness(node)?;
         format!("Waiting for {node} to be in sync")
     } else if let Some(node) = seen.nodes.iter().copied().find(is_busy) {
         format!(

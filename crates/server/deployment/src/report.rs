@@ -4,7 +4,7 @@ mod field;
 
 use crate::declaration::Shape;
 use field::Field;
-use lossless::{Address, DeploymentId, ShardId, WitnessId, WitnessRef};
+use lossless::{Address, DeploymentId, ShardId, Sickness, WitnessId, WitnessRef};
 use planner::Slots;
 use std::fmt;
 use wire::words::one_line;
@@ -120,6 +120,8 @@ report! {
     is_lost: bool,
     /// The node IDs in the in-sync set.
     copies: Vec<String>,
+    /// What is wrong with its disk or its network.
+    sickness: Option<Sickness>,
 
     // Memory and files.
     /// `maxmemory`.

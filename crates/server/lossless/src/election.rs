@@ -38,6 +38,8 @@ pub enum Motive {
     Lapse,
     /// The cluster considers this replica's primary as failed.
     PrimaryFailed,
+    /// This replica's primary is sick, and has asked to be replaced.
+    PrimarySick,
     /// A Sentinel or a manual failover has asked for it.
     Requested,
     /// REPLICAOF NO ONE from an operator. It may be meant to detach the replica, so it does not
@@ -134,6 +136,8 @@ pub(crate) struct Election {
     known_terms: Option<Vec<Term>>,
     /// The term in which this process was last the primary with its present copy.
     pub(crate) led: Option<Term>,
+    /// The term whose primary has asked to be replaced.
+    pub(crate) succeeds: Option<Term>,
     /// `lossless-lease`.
     pub(crate) lease: Span,
     /// The copy comes from files, which may be an old snapshot.
@@ -195,6 +199,7 @@ impl Election {
             predecessor,
             known_terms,
             led: None,
+            succeeds: None,
             lease: LEASE,
             is_unconfirmed: false,
             has_waited: false,
@@ -392,6 +397,7 @@ impl Election {
                 (Motive::PrimaryFailed, Role::Replica { primary: failed, .. }) => {
                     primary.identity.name() == failed
                 }
+                (Motive::PrimarySick, _) => self.succeeds == Some(record.term),
                 (motive, _) => matches!(motive, Motive::Requested | Motive::Takeover { .. }),
             };
         let is_vacant = |answer: &Answer| is_fresh(answer) && answer.reply.lease_left == Span(0);
@@ -499,7 +505,11 @@ impl Election {
         if !is_expected
             && matches!(
                 self.motive,
-                Motive::PrimaryFailed | Motive::Lapse | Motive::Vacancy | Motive::Empty
+                Motive::PrimaryFailed
+                    | Motive::PrimarySick
+                    | Motive::Lapse
+                    | Motive::Vacancy
+                    | Motive::Empty
             )
         {
             return Err(Failure::Superseded);

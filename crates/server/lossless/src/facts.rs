@@ -2,6 +2,7 @@
 
 use crate::address::Address;
 use crate::data_term::DataTerm;
+use crate::health::Disk;
 use crate::id::{CopyId, ShardId, Term};
 use crate::presence::Position;
 
@@ -46,8 +47,8 @@ pub struct Facts<'f> {
     pub is_enabling: bool,
     /// Writes are paused, perhaps for a failover that will wait for the end of the lease.
     pub is_paused: bool,
-    /// Its disk takes no data, so as a primary it could acknowledge no write.
-    pub is_disk_stalled: bool,
+    /// The state of its disk.
+    pub disk: Disk,
 }
 
 impl Facts<'_> {
@@ -59,7 +60,7 @@ impl Facts<'_> {
 
     /// Whether this replica must not win over one that could accept writes.
     pub(crate) fn leaves_role_to_others(&self) -> bool {
-        self.is_disk_stalled && matches!(self.role, Role::Replica { .. })
+        self.disk.is_blocking() && matches!(self.role, Role::Replica { .. })
     }
 }
 

@@ -7,6 +7,7 @@
 //! [`Requester::next_request`]: crate::Requester::next_request
 
 mod identity;
+mod replacement;
 mod requests;
 mod standing;
 #[cfg(test)]
@@ -15,6 +16,7 @@ mod tests;
 use crate::address::Address;
 use crate::election::{Election, Failure, Motive, Progress};
 use crate::facts::{Facts, Role};
+use crate::health::Health;
 use crate::id::{CopyId, ShardId, Term};
 use crate::keeper::Renewal;
 use crate::message::LEASE;
@@ -25,11 +27,15 @@ use crate::tenure::Tenure;
 use crate::views::{Answer, View, Views};
 use authority::mode::Supersession;
 use machine::{Instant, Rng, Span};
+use replacement::Replacement;
+pub use replacement::ReplacementRequest;
 
 /// How often a replica with a working link reads the record.
 const SLOW_POLL: Span = Span::secs(1);
 /// How often any other server that is not the primary does.
 const FAST_POLL: Span = Span::millis(50);
+/// How often a wait for the disk or the witnesses is observed while it may turn out to be slow.
+const WAIT_POLL: Span = Span::millis(20);
 /// Answers older than this lead to no decision.
 const MAX_AGE: Span = Span::secs(2);
 /// The time that another copy gets to complete its election, which may wait for a lease.
@@ -118,6 +124,8 @@ pub struct Protocol {
     loaded_at: Option<Instant>,
     /// Since when such a copy has reached the witnesses, and no other in-sync copy has.
     alone_since: Option<Instant>,
+    health: Health,
+    replacement: Replacement,
 }
 
 /// Whether the copy is known not to be an old snapshot.
@@ -166,6 +174,8 @@ impl Protocol {
             confirmation: Confirmation::Confirmed,
             loaded_at: None,
             alone_since: None,
+            health: Health::default(),
+            replacement: Replacement::default(),
         }
     }
 
@@ -450,6 +460,8 @@ impl Protocol {
             return Some(Event::Superseded(cause));
         }
         self.commit(facts, now);
+        let witnesses = self.record.as_ref().and_then(|record| self.views.wait(record, now));
+        self.health.observe(facts.disk, witnesses.unwrap_or_default(), self.lease, now);
         let is_linked = matches!(facts.role, Role::Replica { is_linked: true, .. });
         self.watches_lease = matches!(facts.role, Role::Replica { watches_lease: true, .. });
         let is_invited = matches!(facts.role, Role::Replica { is_invited: true, .. });
@@ -460,7 +472,8 @@ impl Protocol {
             Activity::Electing(_) => None,
         };
         let event = event.or_else(|| self.elect(facts, now));
-        let is_quiet = is_linked && !(self.watches_lease && self.is_vacant());
+        let may_stand = self.is_vacant() || self.replacement.is_requested(now);
+        let is_quiet = is_linked && !(self.watches_lease && may_stand);
         self.poll = if is_quiet { SLOW_POLL } else { FAST_POLL };
         self.update_presence(facts, now);
         self.update_contacts(now);
@@ -469,7 +482,7 @@ impl Protocol {
 
     /// The longest time that may pass between calls of [`Protocol::advance`].
     pub fn poll_period(&self, has_held_replies: bool, now: Instant) -> Span {
-        match &self.activity {
+        let period = match &self.activity {
             Activity::Electing(election) => election.poll_period(now),
             Activity::Leading(tenure) => {
                 let period = Span::millis(if has_held_replies { 10 } else { 100 });
@@ -480,7 +493,8 @@ impl Protocol {
                 let waits = ends.filter(|end| *end > now).map(|end| end.since(now));
                 waits.fold(self.poll.min(Span::millis(100)), Span::min)
             }
-        }
+        };
+        if self.health.is_waiting() { period.min(WAIT_POLL) } else { period }
     }
 
     /// When to ask a witness whether the lease that it has reported has been renewed.
@@ -492,8 +506,10 @@ impl Protocol {
         let led = self.led_with(facts.copy);
         let Activity::Electing(election) = &mut self.activity else { return None };
         let motive = election.motive;
-        let is_automatic = matches!(motive, Motive::Lapse | Motive::PrimaryFailed);
+        let is_automatic =
+            matches!(motive, Motive::Lapse | Motive::PrimaryFailed | Motive::PrimarySick);
         election.led = led;
+        election.succeeds = self.replacement.requested_term();
         election.lease = self.lease;
         election.is_unconfirmed = self.confirmation != Confirmation::Confirmed;
         election.has_waited = self.alone_since.is_some_and(|since| now >= since + ARRIVAL_TIME);
@@ -544,6 +560,7 @@ impl Protocol {
 
     fn lead(&mut self, facts: &Facts<'_>, now: Instant) -> Option<Event> {
         let Activity::Leading(tenure) = &mut self.activity else { return None };
+        tenure.has_slow_network = self.health.doubts_network(now);
         if tenure.complete_change(&self.views) {
             if !tenure.record().is_enabled {
                 return Some(self.end_shard(true));

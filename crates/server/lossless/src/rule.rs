@@ -46,6 +46,8 @@ pub enum Rule {
     OneProcess,
     /// A witness that knows of a shard's successor retires the shard, whose servers then stop.
     Retire,
+    /// A replica replaces a sick primary only if it is healthier.
+    Healthier,
 }
 
 #[cfg(test)]

@@ -1,14 +1,18 @@
 //! A primary's tenure: the committed offset, and changes to the in-sync set and the witnesses.
 
+mod probation;
+
 use crate::address::Address;
 use crate::election::Failure;
 use crate::facts::{Facts, ReplicaProgress};
+use crate::health::tolerance;
 use crate::id::{CopyId, WitnessId};
 use crate::message::Request;
 use crate::record::{MAX_MEMBERS, Member, Record, WitnessRef};
 use crate::rule::Rule;
 use crate::views::{View, Views, backoff, duplicate, renewal_period};
 use machine::{Instant, Span};
+use probation::Probation;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -16,12 +20,16 @@ use std::net::IpAddr;
 /// least and at most this long.
 const MIN_LATE: Span = Span::millis(300);
 const LATE: Span = Span::secs(1);
+/// The same while the primary's own network is slow. It needs its replicas to replace it then.
+const LATE_ON_SLOW_NETWORK: Span = Span::secs(4);
 /// A replica that acknowledges within this time may join.
 const CAUGHT_UP: Span = Span::millis(250);
 /// How long replies wait for the other members to connect after a failover.
 const FAILOVER_GRACE: Span = Span::millis(100);
 /// The longest interval between lease requests while a successor may be waiting for the lease.
 const FAST_RENEWAL: Span = Span::millis(10);
+/// The interval between lease requests while they also measure a doubtful network.
+const MEASURING_RENEWAL: Span = Span::millis(25);
 /// How long new witnesses have to answer.
 const CHANGE_TIMEOUT: Span = Span::secs(4);
 
@@ -30,6 +38,10 @@ const CHANGE_TIMEOUT: Span = Span::secs(4);
 pub struct Tenure {
     /// `lossless-lease`.
     pub(crate) lease: Span,
+    /// The primary has just had to wait for a majority of the witnesses.
+    pub(crate) has_slow_network: bool,
+    /// Until then, frequent lease requests measure whether that is why a replica was slow.
+    measures_until: Instant,
     agreed: Record,
     proposed: Option<Record>,
     /// The offset at the promotion, once the server is a primary.
@@ -38,6 +50,7 @@ pub struct Tenure {
     replicas: BTreeMap<CopyId, Follower>,
     /// Replies wait for this replica, which will be proposed when it has caught up.
     joining: Option<CopyId>,
+    probation: Probation,
     /// Until when members that have not connected yet are waited for.
     grace_until: Instant,
     began: Instant,
@@ -61,9 +74,29 @@ struct Follower {
     is_caught_up: bool,
     /// When its connection ended.
     lost: Option<Instant>,
+    /// Since when the primary and another in-sync replica have had its goal.
+    behind_since: Option<Instant>,
+    /// Since when it has been connected and not outpaced.
+    steady_since: Instant,
 }
 
 impl Follower {
+    fn new(goal: u64, now: Instant) -> Self {
+        Follower {
+            acknowledged: None,
+            goal: (goal, now),
+            is_caught_up: false,
+            lost: None,
+            behind_since: None,
+            steady_since: now,
+        }
+    }
+
+    /// Whether it is demonstrably slower than two other copies.
+    fn is_outpaced(&self, lease: Span, now: Instant) -> bool {
+        self.behind_since.is_some_and(|since| now.since(since) > tolerance(lease))
+    }
+
     fn is_late(&self, lease: Span, now: Instant) -> bool {
         self.acknowledged < Some(self.goal.0) && now.since(self.goal.1) > time_to_acknowledge(lease)
     }
@@ -78,12 +111,15 @@ impl Tenure {
     pub(crate) fn new(record: Record, resumed: bool, lease: Span, now: Instant) -> Self {
         Tenure {
             lease,
+            has_slow_network: false,
+            measures_until: Instant(0),
             agreed: record,
             proposed: None,
             base: None,
             committed: None,
             replicas: BTreeMap::new(),
             joining: None,
+            probation: Probation::default(),
             grace_until: now + if resumed { LATE } else { FAILOVER_GRACE },
             began: now,
             checked: now,
@@ -202,7 +238,7 @@ impl Tenure {
         let has_stalled = gap.0 > time_to_acknowledge(self.lease).0 / 2;
         for replica in facts.replicas {
             let goal = (facts.end, now);
-            let new = Follower { acknowledged: None, goal, is_caught_up: false, lost: None };
+            let new = Follower::new(facts.end, now);
             let follower = self.replicas.entry(replica.copy).or_insert(new);
             follower.acknowledged = follower.acknowledged.max(replica.acknowledged);
             if follower.lost.take().is_some() || has_stalled {
@@ -211,6 +247,7 @@ impl Tenure {
             if follower.acknowledged >= Some(follower.goal.0) {
                 follower.is_caught_up = now.since(follower.goal.1) <= CAUGHT_UP;
                 follower.goal = goal;
+                follower.behind_since = None;
             } else if now.since(follower.goal.1) > CAUGHT_UP {
                 follower.is_caught_up = false;
             }
@@ -224,10 +261,60 @@ impl Tenure {
                 || agreed.lists(*copy)
                 || proposed.iter().any(|record| record.lists(*copy))
         });
+        self.compare_replicas(facts, gap, now);
         // The witnesses do not know a joining replica, so it can be dropped without them.
-        self.joining.take_if(|copy| {
-            self.replicas.get(copy).is_none_or(|follower| follower.is_late(self.lease, now))
-        });
+        let Some(copy) = self.joining else { return };
+        match self.replicas.get(&copy) {
+            None => self.joining = None,
+            Some(follower)
+                if follower.is_late(self.lease, now) || self.is_dispensable(copy, facts, now) =>
+            {
+                self.joining = None;
+                self.probation.on_removed(copy, now);
+            }
+            Some(_) => {}
+        }
+    }
+
+    /// Notes which replicas lack an offset that two in-sync copies have. `gap` is the time since
+    /// the last comparison, in which the primary may have left acknowledgements unread.
+    fn compare_replicas(&mut self, facts: &Facts<'_>, gap: Span, now: Instant) {
+        let replicas = self.agreed.members[1..].iter();
+        let fastest = replicas.filter_map(|member| self.acknowledged(member.copy)).max();
+        let pace = fastest.min(facts.acknowledged);
+        let half_tolerance = Span(tolerance(self.lease).0 / 2);
+        let has_stalled = gap > half_tolerance;
+        for (copy, follower) in &mut self.replicas {
+            let goal = Some(follower.goal.0);
+            let is_slow =
+                follower.acknowledged < goal && now.since(follower.goal.1) > half_tolerance;
+            if is_slow && self.agreed.lists(*copy) {
+                self.measures_until = now + LATE;
+            }
+            let is_behind = follower.acknowledged < goal && pace >= goal;
+            let since = follower.behind_since.filter(|_| !has_stalled);
+            follower.behind_since = is_behind.then(|| since.unwrap_or(now));
+            if follower.lost.is_some()
+                || !follower.is_caught_up
+                || follower.is_outpaced(self.lease, now)
+            {
+                follower.steady_since = now;
+            }
+        }
+    }
+
+    /// Whether replies wait for an outpaced replica, although the shard would keep a second copy
+    /// that can replace the primary, and `min-replicas-to-write`, without it.
+    fn is_dispensable(&self, copy: CopyId, facts: &Facts<'_>, now: Instant) -> bool {
+        let is_outpaced = |copy| {
+            self.replicas.get(&copy).is_some_and(|follower| follower.is_outpaced(self.lease, now))
+        };
+        if !facts.has_held_replies || !is_outpaced(copy) {
+            return false;
+        }
+        let others = self.agreed.members[1..].iter().filter_map(|member| find(facts, member.copy));
+        let mut others = others.filter(|other| !is_outpaced(other.copy) && !other.needs_snapshot);
+        others.clone().count() >= facts.min_replicas && others.any(|other| other.priority != 0)
     }
 }
 
@@ -294,12 +381,15 @@ impl Tenure {
         members.retain(|member| {
             !find(facts, member.copy).is_some_and(|replica| replica.needs_snapshot)
         });
-        members.extend(self.advance_join(facts));
+        members.extend(self.advance_join(facts, now));
         while members.len() > facts.min_replicas + 1
             && let Some(index) =
                 members[1..].iter().position(|member| self.has_failed(member, facts, now))
         {
-            members.remove(index + 1);
+            let copy = members.remove(index + 1).copy;
+            if find(facts, copy).is_some() {
+                self.probation.on_removed(copy, now);
+            }
         }
         // Replicas stand in this order when the lease lapses.
         let priority = |member: &Member| find(facts, member.copy).map(|replica| replica.priority);
@@ -308,20 +398,31 @@ impl Tenure {
         }
     }
 
-    /// Whether a member is late or disconnected. While no reply waits, it has time to reconnect.
+    /// Whether a member is slow or disconnected. While no reply waits, it has time to reconnect.
     fn has_failed(&self, member: &Member, facts: &Facts<'_>, now: Instant) -> bool {
         let is_over = |since: Instant| now >= since && facts.has_held_replies || now > since + LATE;
         match self.replicas.get(&member.copy) {
             None => is_over(self.grace_until),
-            Some(follower) => follower.lost.map_or(follower.is_late(self.lease, now), is_over),
+            Some(Follower { lost: Some(since), .. }) => is_over(*since),
+            Some(follower) if self.has_slow_network => {
+                follower.is_late(self.lease, now)
+                    && now.since(follower.goal.1) > LATE_ON_SLOW_NETWORK
+            }
+            Some(follower) => {
+                follower.is_late(self.lease, now) || self.is_dispensable(member.copy, facts, now)
+            }
         }
     }
 
     /// Lets one replica at a time join. Returns it when it can be proposed.
-    fn advance_join(&mut self, facts: &Facts<'_>) -> Option<Member> {
+    fn advance_join(&mut self, facts: &Facts<'_>, now: Instant) -> Option<Member> {
         if self.joining.is_none() && self.agreed.members.len() < MAX_MEMBERS {
+            // A second copy is worth any delay.
+            let is_needed = self.replicas_in_sync() < facts.min_replicas.max(1);
             let may_join = |(copy, follower): &(&CopyId, &Follower)| {
-                follower.is_caught_up && follower.lost.is_none() && !self.agreed.lists(**copy)
+                let is_proven = self.probation.is_over(**copy, follower.steady_since, now);
+                let is_ready = follower.is_caught_up && follower.lost.is_none();
+                is_ready && (is_proven || is_needed) && !self.agreed.lists(**copy)
             };
             self.joining = self.replicas.iter().find(may_join).map(|(copy, _)| *copy);
         }
@@ -389,8 +490,11 @@ impl Tenure {
 
     /// The interval between lease requests. A rejected one makes the primary give up its lease.
     pub(crate) fn renewal_period(&self, now: Instant) -> Span {
-        self.paused_since
-            .map_or(renewal_period(self.lease), |since| backoff(since, FAST_RENEWAL, now))
+        match self.paused_since {
+            Some(since) => backoff(since, FAST_RENEWAL, now),
+            None if self.has_slow_network || now < self.measures_until => MEASURING_RENEWAL,
+            None => renewal_period(self.lease),
+        }
     }
 
     /// The request that is due for an idle witness.

@@ -211,6 +211,20 @@ impl Views {
         record.witness_sets.iter().map(of_majority).min()?
     }
 
+    /// How long this server has been waiting for the replies of a majority of the witnesses. `None`
+    /// if no majority is connected.
+    pub(crate) fn wait(&self, record: &Record, now: Instant) -> Option<Span> {
+        let wait = |(_, view): (_, &View)| {
+            let asked = view.asked.filter(|_| view.pending.is_some());
+            asked.map_or(Span(0), |asked| now.since(asked))
+        };
+        let witnesses = record.witnesses();
+        let mut waits: Vec<Span> =
+            witnesses.iter().filter_map(|witness| self.find(witness.id).map(wait).min()).collect();
+        waits.sort_unstable();
+        waits.get(witnesses.len() / 2).copied()
+    }
+
     /// Makes these addresses the contacts.
     pub(crate) fn set_contacts(&mut self, needed: Vec<Address>) {
         self.0.retain(|address, _| needed.contains(address));

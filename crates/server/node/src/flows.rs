@@ -14,6 +14,7 @@ mod busy_script;
 mod capacity;
 mod commit;
 mod control_plane;
+mod damaged_files;
 mod delete_slots;
 mod deployment;
 mod eviction;

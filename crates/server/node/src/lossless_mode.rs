@@ -27,8 +27,9 @@ use cluster::message::Lossless;
 use copy::Provenance;
 use keeper_link::KeeperLink;
 use lossless::{
-    Address, CopyId, DataOffsets, DataTerm, Event, Facts, Identity, Links, LoadedData, LocalCopy,
-    Member, Membership, Motive, Origin, Protocol, Record, Role, State, StateFile, Tenure,
+    Address, CopyId, DataOffsets, DataTerm, Disk, Event, Facts, Identity, Links, LoadedData,
+    LocalCopy, Member, Membership, Motive, Origin, Protocol, Record, Role, Sickness, State,
+    StateFile, Tenure,
 };
 use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Rng, Span, Ticket};
 use replicas::Followers;
@@ -72,9 +73,10 @@ pub(crate) struct LosslessMode {
     /// When the protocol has to be advanced; `None` while it has nothing to do.
     due: Option<Instant>,
     upstream: Upstream,
-    /// The record and the problem that were last logged.
+    /// The record, the problem and the sickness that were last logged.
     logged_record: Option<Record>,
     logged_problem: Option<String>,
+    logged_sickness: Option<Sickness>,
     /// What was last reported to the cluster's control plane.
     reported_standing: Lossless,
 }
@@ -117,7 +119,7 @@ pub(crate) struct Situation {
     pub(crate) needs_shard: bool,
     pub(crate) may_found: bool,
     pub(crate) is_paused: bool,
-    pub(crate) is_disk_stalled: bool,
+    pub(crate) disk: Disk,
 }
 
 /// A replica's link to its primary.
@@ -155,6 +157,7 @@ impl LosslessMode {
             upstream: Upstream::default(),
             logged_record: None,
             logged_problem: None,
+            logged_sickness: None,
             reported_standing: Lossless::default(),
         }
     }
@@ -208,8 +211,8 @@ impl LosslessMode {
     }
 
     /// Tells the witnesses that this copy is being loaded, so that a candidate waits for it.
-    pub(crate) fn announce_loading(&mut self, now: Instant, out: &mut Out) {
-        self.protocol.announce_loading(self.identity.as_ref(), self.copy.id(), now);
+    pub(crate) fn announce_loading(&mut self, is_damaged: bool, now: Instant, out: &mut Out) {
+        self.protocol.announce_loading(self.identity.as_ref(), self.copy.id(), is_damaged, now);
         self.links.advance(&mut self.protocol, now, out);
         self.due = Some(now + IDLE_PERIOD);
     }
@@ -335,6 +338,19 @@ impl LosslessMode {
         primary.is_some() && primary == self.identity.as_ref().map(Identity::name)
     }
 
+    /// Whether the record has a copy other than this node's.
+    pub(crate) fn has_other_copy(&self) -> bool {
+        self.protocol
+            .record()
+            .is_some_and(|record| record.members.len() > 1 || !self.is_named_primary())
+    }
+
+    /// Whether the witnesses report that another server is serving the shard.
+    pub(crate) fn is_served_by_other(&self, now: Instant) -> bool {
+        let is_served = |identity| self.protocol.is_served_by_other(identity, self.copy.id(), now);
+        self.identity.as_ref().is_some_and(is_served)
+    }
+
     /// The node's standing, for the cluster's control plane.
     pub(crate) fn standing(&self) -> Lossless {
         match self.is_enrolled() {
@@ -410,11 +426,13 @@ impl LosslessMode {
     /// What it reports on a new link, whose primary may have removed this copy from the record.
     pub(crate) fn handshake_report(&self) -> CopyReport {
         let node_id = self.identity.as_ref().and_then(|identity| identity.node_id.as_ref());
+        // It then stands last, and is the last choice for a handover.
+        let is_sick = self.priority != 0 && self.protocol.sickness().is_some();
         CopyReport {
             id: self.copy.id().0,
             offset: self.acknowledged.filter(|_| self.protocol.may_acknowledge()),
             node_id: node_id.and_then(|id| id.as_bytes().try_into().ok()),
-            priority: self.priority,
+            priority: if is_sick { u32::MAX } else { self.priority },
         }
     }
 
@@ -675,7 +693,7 @@ impl LosslessMode {
             may_found: situation.may_found,
             is_enabling,
             is_paused: situation.is_paused,
-            is_disk_stalled: situation.is_disk_stalled,
+            disk: situation.disk,
         };
         (&mut self.protocol, facts)
     }

@@ -36,6 +36,13 @@ impl FileIds {
     }
 }
 
+/// A data file, or the AOF's directory, that could not be loaded at startup.
+pub(crate) struct Damage {
+    pub(crate) path: String,
+    /// The operation that is renaming it.
+    pub(crate) renaming: Option<Ticket>,
+}
+
 /// The node's persistence state: the AOF, the load in progress and RDB save status.
 pub(crate) struct Persistence {
     aof: aof::Aof,
@@ -43,6 +50,8 @@ pub(crate) struct Persistence {
     /// The AOF file that was found truncated at startup.
     torn: Option<TruncatedFile>,
     loading: Option<Loading>,
+    /// The startup counts as loading until this has been dealt with.
+    damage: Option<Damage>,
     /// The file to load at startup, if `appendonly` names the other one.
     startup_file: Option<DataFile>,
     /// The client that requested an AOF reload, and the database that the primary's replication
@@ -74,6 +83,7 @@ impl Default for Persistence {
             dir_checks: aof::DirChecks::default(),
             torn: None,
             loading: None,
+            damage: None,
             startup_file: None,
             reloading: None,
             loaded: (0, 0),
@@ -133,6 +143,14 @@ impl Persistence {
         &mut self.empty_dumps
     }
 
+    pub(crate) fn damage(&self) -> Option<&Damage> {
+        self.damage.as_ref()
+    }
+
+    pub(crate) fn set_damage(&mut self, damage: Option<Damage>) {
+        self.damage = damage;
+    }
+
     pub(crate) fn set_startup_file(&mut self, file: Option<DataFile>) {
         self.startup_file = file;
     }
@@ -144,7 +162,7 @@ impl Persistence {
 
     /// Whether a load is running or pending.
     pub(crate) fn is_loading(&self) -> bool {
-        self.loading.is_some() || self.reloading.is_some() || self.aof.is_starting()
+        self.loading.is_some() || self.reloading.is_some() || self.is_starting()
     }
 
     /// Schedules a reload of the AOF for a client, once all writes have reached the file.
@@ -165,7 +183,7 @@ impl Persistence {
     /// Whether the node's own files are being loaded, so that its dataset is not known yet.
     pub(crate) fn is_starting(&self) -> bool {
         let saved = |loading: &Loading| loading.source() != LoadSource::FullSync;
-        self.loading.as_ref().is_some_and(saved) || self.aof.is_starting()
+        self.loading.as_ref().is_some_and(saved) || self.aof.is_starting() || self.damage.is_some()
     }
 
     /// Handles a finished background job. Returns the result if it does not belong to the load.

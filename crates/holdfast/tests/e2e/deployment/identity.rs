@@ -7,7 +7,7 @@ use std::fs;
 use std::process::Command;
 use testkit::{Server, TestDir, wait_until};
 
-const DURABLE: &str = "appendonly yes\nappendfsync always";
+pub(super) const DURABLE: &str = "appendonly yes\nappendfsync always";
 
 fn copy_files(from: &TestDir, to: &TestDir) {
     let mut copy = Command::new("cp");
@@ -23,7 +23,7 @@ fn snapshot(server: &Server) -> TestDir {
 }
 
 /// Ends all servers before any of them can react to the end of another.
-fn cut_power(set: &mut Deployment) {
+pub(super) fn cut_power(set: &mut Deployment) {
     set.servers.iter().for_each(|server| server.process.signal(Signal::STOP));
     set.servers.iter_mut().for_each(|server| server.process.kill());
 }

@@ -1,7 +1,7 @@
 //! The text form of each type that a report has.
 
 use crate::declaration::Shape;
-use lossless::{Address, DeploymentId, ShardId, WitnessId, WitnessRef};
+use lossless::{Address, DeploymentId, ShardId, Sickness, WitnessId, WitnessRef};
 use planner::Slots;
 
 /// The text form of a field's value.
@@ -36,6 +36,7 @@ fields! {
     Address: Address::parse,
     DeploymentId: DeploymentId::parse,
     ShardId: ShardId::parse,
+    Sickness: Sickness::parse,
     WitnessId: WitnessId::parse,
     WitnessRef: WitnessRef::parse,
 }

@@ -1,10 +1,11 @@
 //! Whether this process is what its files say: not an old snapshot, not a clone, and not in a shard
 //! that has been superseded.
 
-use super::{Confirmation, Protocol};
+use super::{Confirmation, MAX_AGE, Protocol};
 use crate::facts::{Facts, Identity};
 use crate::id::{CopyId, Term};
 use crate::presence::{CopyState, Position, Presence, Twin};
+use crate::views::Answer;
 use authority::mode::Supersession;
 use machine::{Instant, Span};
 
@@ -19,13 +20,19 @@ impl Protocol {
     }
 
     /// Takes the place of [`Protocol::advance`] while the data is being loaded, so that a candidate
-    /// can wait for this copy.
-    pub fn announce_loading(&mut self, identity: Option<&Identity>, copy: CopyId, now: Instant) {
+    /// can wait for this copy. No candidate waits for one whose files are damaged.
+    pub fn announce_loading(
+        &mut self,
+        identity: Option<&Identity>,
+        copy: CopyId,
+        is_damaged: bool,
+        now: Instant,
+    ) {
         self.presence = identity.map(|identity| Presence {
             name: identity.name(),
             process: self.process,
             copy,
-            state: CopyState::Loading,
+            state: if is_damaged { CopyState::Unelectable } else { CopyState::Loading },
             position: Position::default(),
             is_unconfirmed: true,
         });
@@ -52,7 +59,7 @@ impl Protocol {
             && self.has_witness_majority(now)
             && !others.any(|other| record.lists(other.copy));
         self.alone_since = is_alone.then(|| self.alone_since.unwrap_or(now));
-        let can_stand = facts.acknowledged.is_some() && !facts.is_disk_stalled;
+        let can_stand = facts.acknowledged.is_some() && !facts.disk.is_blocking();
         let is_preparing = self.confirmation == Confirmation::Missing
             && now.since(*self.loaded_at.get_or_insert(now)) < PREPARATION_TIME;
         let state = if self.tenure().is_some() {
@@ -72,6 +79,20 @@ impl Protocol {
             position: Position { offset: facts.last_write.min(position.offset), ..position },
             is_unconfirmed: self.is_unconfirmed(),
         });
+    }
+
+    /// Whether a majority of the witnesses reports that a server with another name is serving.
+    pub fn is_served_by_other(&self, identity: &Identity, copy: CopyId, now: Instant) -> bool {
+        let is_fresh = |answer: &Answer| now.since(answer.asked) <= MAX_AGE;
+        self.views.newest(copy, is_fresh).is_some_and(|record| {
+            let has_lease = |answer: &Answer| {
+                let term = answer.reply.record.as_ref().map(|held| held.term);
+                is_fresh(answer) && term == Some(record.term) && answer.reply.lease_left > Span(0)
+            };
+            record.is_enabled
+                && record.primary().identity.name() != identity.name()
+                && self.views.has_quorum(record, has_lease)
+        })
     }
 
     /// Whether the copy comes from files that may be an old snapshot.

@@ -77,6 +77,8 @@ impl Protocol {
             None
         } else if self.should_stand(record, facts, now) {
             Some(Motive::Vacancy)
+        } else if self.should_replace(record, facts, now) {
+            Some(Motive::PrimarySick)
         } else {
             self.takeover_time(record, facts).filter(|at| *at <= now).map(|_| Motive::Lapse)
         }

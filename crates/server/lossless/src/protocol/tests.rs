@@ -43,7 +43,7 @@ fn advance_as(protocol: &mut Protocol, role: Role<'_>, now: Instant) -> Option<E
         may_found: false,
         is_enabling: false,
         is_paused: false,
-        is_disk_stalled: false,
+        disk: crate::Disk::default(),
     };
     protocol.advance(&facts, now)
 }

@@ -167,7 +167,7 @@ impl World {
 
     fn stream(&mut self, server: usize, process: &mut Process, source: &Process) {
         let missing = &source.log[process.log.len()..];
-        let len = if self.net.one_in(3) { self.net.pick(missing.len() + 1) } else { missing.len() };
+        let len = if self.is_slow() { self.net.pick(missing.len() + 1) } else { missing.len() };
         process.log.extend_from_slice(&missing[..len]);
         if process.log.len() as u64 >= source.promoted_at {
             process.data_term = source.data_term;

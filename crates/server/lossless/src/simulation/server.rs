@@ -193,9 +193,16 @@ impl World {
         self.log(format_args!("server {server} starts: copy {id}, {len} entries, of {primary:?}"));
     }
 
+    /// Whether a server leaves a piece of work to a later iteration. That is a fault too, because
+    /// it can cost a replica its place in the in-sync set.
+    pub(super) fn is_slow(&mut self) -> bool {
+        !self.schedule.has_ended() && self.net.one_in(3)
+    }
+
     fn write_files(&mut self, server: usize, process: &mut Process) {
+        let is_slow = self.is_slow();
         let disk = &mut self.servers[server].disk;
-        if !self.net.one_in(3) {
+        if !is_slow {
             disk.fsync(process, process.log.len());
         }
         if let Some(state) = process.writing.take_if(|_| !self.net.one_in(3)) {
@@ -262,7 +269,7 @@ impl World {
             may_found: is_founder && !self.checker.is_disabling,
             is_enabling: false,
             is_paused: false,
-            is_disk_stalled: false,
+            disk: crate::Disk::default(),
         };
         if let Some(event) = process.protocol.advance(&facts, self.net.now) {
             self.log(format_args!("server {server}: {event:?}"));

@@ -11,6 +11,8 @@ use std::collections::BTreeSet;
 const FIRST_PORT: u16 = 26_000;
 /// The longest that a server waits for a reply, in milliseconds.
 const TIMEOUT_MS: u64 = 1500;
+/// TCP repeats a request to a host that is down, which resets the connection once it is up.
+const RETRANSMISSION: Span = Span::millis(200);
 
 pub(super) struct WitnessHost {
     pub(super) address: Address,
@@ -99,6 +101,9 @@ impl World {
         let Some(state) = host.state.as_mut().filter(|_| host.open.contains(&call.conn)) else {
             if host.down_until <= now {
                 self.net.send(call.hosts(), Message::Reply(call, None));
+            } else {
+                let again = Message::Request(call, Box::new(request.clone()));
+                self.net.schedule(RETRANSMISSION, again);
             }
             return;
         };

@@ -75,7 +75,7 @@ impl Node {
     }
 
     /// The files that a failover depends on, and whose last write has failed.
-    pub(super) fn unsaved_state_files(&self) -> Vec<&'static str> {
+    pub(crate) fn unsaved_state_files(&self) -> Vec<&'static str> {
         let topology = self.clustering.as_ref().and_then(ClusterState::topology);
         let files = [
             (topology.is_some_and(|topology| topology.is_unsaved), "cluster"),
@@ -98,6 +98,8 @@ impl Node {
         }
         status.field("databases", self.data.keyspace.databases());
         status.field("unsaved_state_file_count", self.unsaved_state_files().len());
+        let sickness = self.lossless.protocol().sickness().filter(|_| self.lossless.is_enrolled());
+        status.field("lossless_health", sickness.map_or("ok".into(), |cause| cause.to_string()));
         status.field("script_busy", u8::from(self.scripting.is_slow()));
         status.field("replica_diverged", u8::from(self.stream.has_diverged()));
         status.field("replica_refused", u8::from(self.primary_link.refused().is_some()));

@@ -72,6 +72,9 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
+        if self.files.damage().is_some_and(|damage| damage.renaming == Some(ticket)) {
+            return self.on_damaged_file_renamed(result.as_ref().err(), now, out);
+        }
         let Some(mut loading) = self.files.take_loading() else { return };
         let loaded = loading.step(ticket, result, &self.config.rdb, out);
         self.handle_load_result(loading, loaded, now, out);
@@ -79,6 +82,9 @@ impl Node {
 
     /// Inserts the decoded entries into the keyspace, at the end of an event-loop iteration.
     pub(crate) fn advance_load(&mut self, now: Now, out: &mut Out) {
+        if self.files.damage().is_some() {
+            self.set_damaged_file_aside(now, out);
+        }
         while let Some(mut loading) = self.files.take_ready() {
             let loaded =
                 loading.insert_parsed(&mut self.data.keyspace, &self.config.rdb, now.mono, out);
@@ -129,7 +135,7 @@ impl Node {
                          AOF: restore it and restart."
                     ),
                 );
-                out.act(Action::Exit { status: 1 });
+                self.on_damaged_file(self.config.aof.dirname.clone(), out);
             }
         }
     }
@@ -151,7 +157,7 @@ impl Node {
     }
 
     /// Continues startup after loading. `any`: a file was found.
-    fn saved_state_loaded(&mut self, any: bool, now: Now, out: &mut Out) {
+    pub(super) fn saved_state_loaded(&mut self, any: bool, now: Now, out: &mut Out) {
         if self.files.startup_file(&self.config) != DataFile::configured(&self.config) {
             let text = "'appendonly' has changed: loaded the file with the newest data, and \
                         applying the change now";
@@ -225,8 +231,8 @@ impl Node {
         self.stream.trim();
     }
 
-    /// Exits on a corrupt file: continuing would look like an empty dataset. If the file came from
-    /// a full sync, the old data is already gone, and a new sync is requested instead.
+    /// Handles a file that cannot be loaded. If it came from a full sync, the old data is already
+    /// gone, and a new sync is requested.
     fn loading_failed(&mut self, loading: &Loading, fault: &LoadFailure, now: Now, out: &mut Out) {
         let (why, path) = (&fault.why, loading.path());
         if loading.source() == LoadSource::FullSync {
@@ -241,14 +247,23 @@ impl Node {
             // The next snapshot is likely to be the same.
             return self.primary_link.back_off_unreadable(why.to_string(), now.mono, out);
         }
-        if let LoadSource::Aof { .. } = loading.source() {
+        let damaged = if let LoadSource::Aof { .. } = loading.source() {
             let advice = fault.advice_for_part(path, &self.config);
             out.log(Level::Warning, format_args!("{why}. Nothing was changed. {advice}"));
+            &self.config.aof.dirname
+        } else {
+            let advice = fault.advice_for_dump(&self.config);
+            out.log(
+                Level::Warning,
+                format_args!("Fatal error loading the DB from '{path}': {why}."),
+            );
+            out.log(Level::Warning, format_args!("Nothing was changed. {advice}"));
+            path
+        };
+        if !fault.is_damage() {
             return out.act(Action::Exit { status: 1 });
         }
-        let advice = fault.advice_for_dump(&self.config);
-        out.log(Level::Warning, format_args!("Fatal error loading the DB from '{path}': {why}."));
-        out.log(Level::Warning, format_args!("Nothing was changed. {advice}"));
-        out.act(Action::Exit { status: 1 });
+        loading.close(out);
+        self.on_damaged_file(damaged.to_owned(), out);
     }
 }

@@ -95,7 +95,7 @@ impl Node {
         self.lossless.set_identity(self.identity());
         self.lossless.search_at(self.witness_candidates());
         if self.lossless.is_loading() {
-            return self.lossless.announce_loading(now.mono, out);
+            return self.lossless.announce_loading(self.files.damage().is_some(), now.mono, out);
         }
         self.lossless.allow_takeover(self.has_witness_failover() && !self.is_exiting());
         let cluster = self.clustering.as_ref().and_then(ClusterState::topology);
@@ -115,6 +115,10 @@ impl Node {
         if self.role.is_primary() && !self.pause.stops_stream() {
             let replicas = self.replica_links.replicas();
             self.lossless.announce_record(replicas, &mut self.stream, now.mono);
+            // A script's transaction may be open in the replication stream.
+            if self.has_witness_failover() && self.scripting.paused().is_none() {
+                self.lossless.request_replacement(&mut self.stream, now.mono);
+            }
         }
         let needs_lease = self.needs_witness_lease() && !self.is_loading();
         self.lossless.time_missing_lease(needs_lease, now.mono);
@@ -183,7 +187,7 @@ impl Node {
     }
 
     fn log_lossless_changes(&mut self, now: Instant, out: &mut Out) {
-        let is_stalled = self.lossless.is_serving() && self.files.aof().is_stalled(now);
+        let is_stalled = self.lossless.is_serving() && self.disk(now).is_blocking();
         let is_failing = self.lossless.has_timed_out() || self.held.is_stuck() || is_stalled;
         // A spare rejects writes by design, and a superseded server has logged why it does.
         let is_expected =

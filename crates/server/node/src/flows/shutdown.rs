@@ -271,10 +271,13 @@ impl Node {
         self.subscriptions.publish(Topic::Channel, channel, notice.as_bytes(), false);
     }
 
-    /// Handles a failed save, which cancels a shutdown that waits for it unless FORCE was given.
+    /// Handles a failed save. That cancels a shutdown that waits for it, unless FORCE was given or
+    /// the primary of a lossless shard has every write of this replica.
     pub(super) fn last_save_failed(&mut self, out: &mut Out) {
         let Some(exit) = self.shutdown.take_saving() else { return };
-        if exit.force {
+        let is_redundant =
+            self.role.is_replica() && self.lossless.protocol().is_served(self.turn_began);
+        if exit.force || is_redundant && exit.save.is_none() {
             self.exit(out);
         } else {
             out.log(Level::Warning, format_args!("Error trying to save the DB, can't exit."));

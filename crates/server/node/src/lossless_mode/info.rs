@@ -3,7 +3,7 @@
 use super::{HeldReplies, LosslessMode};
 use authority::mode::Supersession;
 use cluster::NodeId;
-use lossless::{ARRIVAL_TIME, Address, DataTerm, Member, Record, Tenure, WitnessState};
+use lossless::{ARRIVAL_TIME, Address, DataTerm, Member, Record, Sickness, Tenure, WitnessState};
 use machine::{Instant, Level, Out};
 use std::fmt::Display;
 
@@ -73,6 +73,9 @@ impl LosslessMode {
         self.generation_lines(cx, line);
         if state == "off" {
             return;
+        }
+        if let Some(sickness) = self.protocol.sickness() {
+            line("lossless_sick", &sickness);
         }
         let record = self.protocol.record();
         if let Some(record) = record {
@@ -264,7 +267,7 @@ impl LosslessMode {
         wire::words::one_line(&text).to_string()
     }
 
-    /// Logs changes of the record, and of the problem for which commands are rejected.
+    /// Logs changes of the record, of health, and of the problem for which commands are rejected.
     pub(crate) fn log_changes(&mut self, problem: Option<String>, out: &mut Out) {
         let record = self.protocol.record();
         if record != self.logged_record.as_ref() {
@@ -281,6 +284,13 @@ impl LosslessMode {
             _ => {}
         }
         self.logged_problem = problem;
+        let sickness = self.protocol.sickness();
+        if std::mem::replace(&mut self.logged_sickness, sickness) != sickness {
+            match sickness.map(Sickness::description) {
+                Some(text) => out.log(Level::Warning, format_args!("This server {text}")),
+                None => out.log(Level::Notice, format_args!("This server is healthy again")),
+            }
+        }
     }
 }
 

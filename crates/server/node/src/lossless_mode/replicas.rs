@@ -5,7 +5,8 @@ use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
 use cluster::{NodeId, Topology};
 use lossless::{
-    Address, CopyId, DataTerm, Identity, MemoryUse, Record, ReplicaProgress, ShardId, Term,
+    Address, CopyId, DataTerm, Identity, MemoryUse, Record, ReplacementRequest, ReplicaProgress,
+    ShardId, Term,
 };
 use machine::{ConnId, Instant, Span};
 use replication::{ReplicaState, Replicas};
@@ -152,6 +153,26 @@ impl LosslessMode {
             *announced_at = now;
         }
         *audience = online;
+    }
+
+    /// On a sick primary, asks the replicas to replace it.
+    pub(crate) fn request_replacement(&mut self, stream: &mut ReplicationStream, now: Instant) {
+        if self.is_serving()
+            && let Some(request) = self.protocol.next_replacement_request(now)
+        {
+            let mut note = Vec::new();
+            encode(&["PING", &request.to_string()], &mut note);
+            stream.append_raw(&note);
+        }
+    }
+
+    /// Takes such a request from a replicated PING, if that is one.
+    pub(crate) fn apply_replacement_request(&mut self, ping: &[&[u8]], now: Instant) {
+        let text = ping.get(1).and_then(|word| str::from_utf8(word).ok());
+        if let Some(request) = text.and_then(ReplacementRequest::parse) {
+            self.protocol.on_replacement_request(request, now);
+            self.wake();
+        }
     }
 
     /// Whether the last note was sent at least `span` ago.

@@ -170,6 +170,11 @@ impl Aof {
         matches!(self.stage, Stage::On)
     }
 
+    /// Forgets the files that were found at startup, because they have been renamed.
+    pub(crate) fn forget_files(&mut self) {
+        self.manifest = Manifest::default();
+    }
+
     /// Prepares the AOF for appending after loading. Without an existing AOF, the first base file
     /// is a copy of `dump` (the RDB file that was loaded), or else the bytes in `empty`.
     pub(crate) fn open(
@@ -578,7 +583,7 @@ impl Aof {
         self.fsync_always = policy == FsyncPolicy::Always;
         let is_late = policy == FsyncPolicy::EverySecond && writer.sync_is_late(now.mono);
         self.pressure.delayed_syncs += u64::from(is_late);
-        writer.watch_progress(now.mono);
+        writer.watch_progress(policy, now.mono);
         let is_requested = std::mem::take(&mut self.pressure.is_fsync_requested);
         writer.sync(if is_requested { FsyncPolicy::Always } else { policy }, now.mono, out);
         if let Stage::On = self.stage {

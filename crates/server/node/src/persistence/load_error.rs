@@ -57,6 +57,12 @@ impl LoadFailure {
         }
     }
 
+    /// Whether the file is damaged. Otherwise it does not suit this server or its configuration,
+    /// and nor would another copy of the data.
+    pub(crate) fn is_damage(&self) -> bool {
+        !matches!(self.remedy, Remedy::RemoveUnsupported | Remedy::Database(_))
+    }
+
     /// Returns repair instructions for the RDB file.
     pub(crate) fn advice_for_dump(&self, config: &Config) -> String {
         match self.remedy {

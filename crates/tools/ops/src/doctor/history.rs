@@ -179,6 +179,7 @@ impl Failover {
                 "The primary did not reply in time: it was stalled or partitioned."
             }
             (Some("restart"), _) => "The primary restarted, and its data may have been stale.",
+            (Some("sick"), _) => "The primary asked to be replaced: its disk or network was bad.",
             (Some("manual"), _) => "An operator requested the failover.",
             (Some("force"), _) => {
                 "An operator forced the failover, without waiting for the primary."

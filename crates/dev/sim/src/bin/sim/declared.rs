@@ -4,6 +4,7 @@
 //! A second deployment of the same name takes addresses that the first has given up. The history
 //! must be linearizable throughout, the two must never mix, and each event must end in the
 //! declared state. `--operator` adds lost majorities, their recovery, and an operator's mistakes.
+//! `--sick-hosts` bounds the time without writes while a disk or a link works badly.
 
 mod checks;
 mod client;
@@ -13,9 +14,11 @@ mod lost_majority;
 mod mistakes;
 mod plan;
 mod pods;
+mod sick_host;
 
 use crate::deployment::Outcome;
 use crate::lossless::LosslessStats;
+use crate::options::Mode;
 use crate::run::RunStats;
 use machine::Span;
 use plan::Plan;
@@ -23,8 +26,12 @@ use pods::Site;
 use sim::World;
 
 /// Runs one seed and returns its plan as text, its world and its outcome.
-pub(crate) fn run(seed: u64, has_operator: bool) -> (String, World, Outcome<RunStats>) {
-    let plan = if has_operator { Plan::with_operator(seed) } else { Plan::new(seed) };
+pub(crate) fn run(seed: u64, mode: Mode) -> (String, World, Outcome<RunStats>) {
+    let plan = match mode {
+        Mode::Operator => Plan::with_operator(seed),
+        Mode::SickHosts => Plan::with_sick_host(seed),
+        _ => Plan::new(seed),
+    };
     let mut site = Site::new(&plan);
     let outcome = events::execute(&mut site, &plan);
     // A violation in the history is the likely cause of any other failure.

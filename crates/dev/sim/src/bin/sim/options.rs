@@ -19,6 +19,7 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --sentinels      a primary and its replicas, monitored by Sentinels, under faults
   --deployments    replica sets and clusters that form themselves, at changing addresses
   --operator       the same, with an operator who recovers lost majorities and makes mistakes
+  --sick-hosts     the same, with one host whose disk or network works badly
   --lossless       with lossless mode, checking linearizability; combines with the above
   --replication    with --lossless: a primary and its replicas, without Sentinels
   --mixed          different settings per node, reused addresses, restarts on full disks and WAIT;
@@ -44,6 +45,8 @@ pub(crate) enum Mode {
     Deployments,
     /// The same, with an operator.
     Operator,
+    /// The same, with a sick host.
+    SickHosts,
     /// Clusters under faults, with pub/sub and caching clients.
     PubSub,
     /// Clusters under faults, with atomic slot migration.
@@ -60,9 +63,10 @@ pub(crate) enum Mode {
 }
 
 /// The option that selects each mode but the default.
-pub(crate) const MODES: [(&str, Mode); 9] = [
+pub(crate) const MODES: [(&str, Mode); 10] = [
     ("--deployments", Mode::Deployments),
     ("--operator", Mode::Operator),
+    ("--sick-hosts", Mode::SickHosts),
     ("--pubsub", Mode::PubSub),
     ("--migrations", Mode::Migrations),
     ("--outages", Mode::Outages),
@@ -134,6 +138,7 @@ impl Options {
             Mode::Outages if mixed => Err("--mixed does not combine with --outages"),
             Mode::Deployments if mixed || lossless => Err("--deployments combines with no mode"),
             Mode::Operator if mixed || lossless => Err("--operator combines with no mode"),
+            Mode::SickHosts if mixed || lossless => Err("--sick-hosts combines with no mode"),
             _ => Ok(()),
         }?;
         if options.count.is_none() && options.time.is_none() {

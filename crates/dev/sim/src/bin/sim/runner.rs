@@ -126,7 +126,7 @@ fn run_seed(
     Variant { mode, lossless, mixed }: Variant,
 ) -> (String, World, Outcome<RunStats>) {
     let (plan, (world, outcome)) = match mode {
-        Mode::Deployments | Mode::Operator => return declared::run(seed, mode == Mode::Operator),
+        Mode::Deployments | Mode::Operator | Mode::SickHosts => return declared::run(seed, mode),
         Mode::Outages => {
             let plan = outage::Plan::new(seed);
             let plan = if lossless { plan.with_lossless() } else { plan };

@@ -16,6 +16,7 @@ struct Server {
     is_loading: bool,
     has_saved_state: bool,
     shutdown_term: Option<Term>,
+    disk: Disk,
     events: Vec<Event>,
 }
 
@@ -70,6 +71,7 @@ impl Shard {
             is_loading: false,
             has_saved_state: true,
             shutdown_term: None,
+            disk: Disk::default(),
             events,
         });
         self.servers.len() - 1
@@ -97,7 +99,7 @@ impl Shard {
 impl Server {
     fn advance(&mut self, now: Instant) {
         if self.is_loading {
-            return self.protocol.announce_loading(Some(&self.identity), self.copy, now);
+            return self.protocol.announce_loading(Some(&self.identity), self.copy, false, now);
         }
         let facts = Facts {
             identity: Some(&self.identity),
@@ -119,7 +121,7 @@ impl Server {
             may_found: false,
             is_enabling: false,
             is_paused: false,
-            is_disk_stalled: false,
+            disk: self.disk,
         };
         self.events.extend(self.protocol.advance(&facts, now));
     }
@@ -253,5 +255,29 @@ fn one_witness_of_a_later_generation_stops_the_old_shard() {
         let stop = Event::Superseded(Supersession::Recovery);
         assert_eq!(shard.has_event(returned, &stop), rule.is_none());
         assert_eq!(shard.is_elected(returned), rule.is_some());
+    }
+}
+
+#[test]
+fn a_replica_replaces_a_sick_primary_only_if_its_own_disk_works() {
+    for (rule, has_failed, is_elected) in
+        [(None, false, true), (None, true, false), (Some(Rule::Healthier), true, true)]
+    {
+        let mut shard = Shard::without(rule);
+        let (primary, replica) = (shard.start(0, 10), shard.start(1, 10));
+        shard.run(500);
+        shard.servers[primary].disk.has_failed = true;
+        shard.servers[replica].disk.has_failed = has_failed;
+        shard.servers[replica].role = Role::Replica {
+            primary: "n1",
+            is_linked: true,
+            is_invited: false,
+            watches_lease: true,
+        };
+        shard.run(10);
+        let request = shard.servers[primary].protocol.next_replacement_request(shard.now).unwrap();
+        shard.servers[replica].protocol.on_replacement_request(request, shard.now);
+        shard.run(1500);
+        assert_eq!(shard.has_event(replica, &Event::Elected(Motive::PrimarySick)), is_elected);
     }
 }

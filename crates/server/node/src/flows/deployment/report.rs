@@ -51,6 +51,7 @@ impl Node {
             is_electable: config.takeover_priority() != 0,
             replication_ids: replication_ids.map(|id| id.to_string()).collect(),
             offset: self.stream.confirmed(),
+            sickness: self.lossless.protocol().sickness(),
             max_memory: config.memory.limit,
             used_memory: self.memory.counted(),
             has_evicted: self.memory.evicted_keys() > 0,

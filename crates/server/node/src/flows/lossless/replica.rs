@@ -65,8 +65,9 @@ impl Node {
         }
     }
 
-    /// Handles a replicated PING, which may announce the record.
+    /// Handles a replicated PING, which may announce the record or a sick primary.
     pub(crate) fn apply_lossless_note(&mut self, ping: &[&[u8]], now: Now, out: &mut Out) {
+        self.lossless.apply_replacement_request(ping, now.mono);
         let note = LosslessMode::parse_note(ping).filter(|_| !self.role.is_copying());
         let Some(record) = note else { return };
         match record {

@@ -84,6 +84,7 @@ impl Node {
         });
         let cause = requested.or(match motive {
             Motive::Vacancy => Some(FailoverCause::Restart),
+            Motive::PrimarySick => Some(FailoverCause::Sick),
             Motive::Takeover { .. } => Some(FailoverCause::LosslessTakeover),
             _ => None,
         });
@@ -159,7 +160,8 @@ impl Node {
         let requests = self.lossless.take_requests(Goal::is_election);
         let is_requested = !requests.is_empty();
         self.fail_requests(requests, &failure.to_string(), out);
-        let is_routine = matches!(motive, Motive::Vacancy | Motive::Lapse | Motive::Empty);
+        let is_routine =
+            matches!(motive, Motive::Vacancy | Motive::Lapse | Motive::Empty | Motive::PrimarySick);
         if is_routine && !is_requested {
             out.log(Level::Verbose, format_args!("Not elected by the witnesses: {reason}"));
         } else if let Some(clustering) = self.clustering.as_ref().filter(|_| !is_requested) {

@@ -5,7 +5,7 @@ use crate::lossless_mode::{AofIds, InfoContext, LinkState, Situation};
 use crate::node::Node;
 use authority::mode::Requirement;
 use authority::restart::StartupData;
-use lossless::{Address, DataOffsets, Identity};
+use lossless::{Address, DataOffsets, Disk, Identity};
 use machine::{Instant, Now, Span};
 use replication::{Link, Replica, ReplicaState};
 use session::{Session, Topic};
@@ -49,8 +49,15 @@ impl Node {
             needs_shard: self.needs_shard(),
             may_found: self.may_found_shard(now.mono),
             is_paused: self.pause.stops_stream(),
-            is_disk_stalled: self.files.aof().is_stalled(now.mono),
+            disk: self.disk(now.mono),
         }
+    }
+
+    pub(super) fn disk(&self, now: Instant) -> Disk {
+        let has_failed = self.files.aof().write_error().is_some()
+            || self.files.is_misconfigured(&self.config)
+            || !self.unsaved_state_files().is_empty();
+        Disk { has_failed, wait: self.files.aof().wait(now) }
     }
 
     /// Whether this server is to find or found a shard. An enabling goes on after the server has
@@ -191,7 +198,7 @@ impl Node {
             is_saved: !self.rewriting.starts_asynchronous_primary(),
             has_witness_failover: self.has_witness_failover(),
             has_foreign_replica: self.has_foreign_replica(now),
-            is_disk_stalled: self.files.aof().is_stalled(now),
+            is_disk_stalled: self.disk(now).is_blocking(),
             min_replicas: self.min_replicas(),
             end: self.stream.end(),
             data_term: self.stream.term(),

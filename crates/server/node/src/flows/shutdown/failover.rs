@@ -4,6 +4,7 @@ use crate::blocked::hold;
 use crate::clustering::takeover_request;
 use crate::node::Node;
 use crate::shutdown::ShutdownOptions;
+use lossless::Sickness;
 use machine::{Instant, Level, Now, Out, Peer, Span};
 use replication::ReplicaState;
 use session::Session;
@@ -39,7 +40,9 @@ impl Node {
             return false;
         }
         let is_asked = |id: &str| self.shutdown.has_asked(id);
-        let id = if let Some(clustering) = &self.clustering {
+        let id = if self.has_requested_replacement() {
+            String::new()
+        } else if let Some(clustering) = &self.clustering {
             let (links, memory) = (&self.replica_links, self.memory_use());
             let Some(id) = clustering.successor(links, &self.sessions, memory, is_asked) else {
                 return false;
@@ -68,6 +71,14 @@ impl Node {
         };
         self.shutdown.await_takeover(exit, id, now.mono + FAILOVER_TIMEOUT);
         true
+    }
+
+    /// Whether a replica is about to replace this primary, whose disk is down. A manual failover
+    /// would wait for that disk.
+    fn has_requested_replacement(&self) -> bool {
+        self.lossless.protocol().sickness().is_some_and(Sickness::is_disk_down)
+            && self.has_witness_failover()
+            && self.lossless.is_enrolled()
     }
 
     /// The start of a Sentinel's ID. One on this host is asked last, as it may be stopping too.
@@ -124,6 +135,9 @@ impl Node {
     /// Asks the next replica or Sentinel if the last one has not begun. Returns whether waiting is
     /// futile, as when the whole deployment is stopping.
     fn has_no_successor(&mut self, until: Instant, now: Now, out: &mut Out) -> bool {
+        if self.has_requested_replacement() {
+            return false;
+        }
         let is_clustered = self.clustering.is_some();
         let is_overdue = now.mono + FAILOVER_TIMEOUT >= until + RESPONSE_TIMEOUT;
         // A cluster replica disconnects before it announces its promotion.

@@ -2,7 +2,7 @@
 
 use super::{Aof, AofWriter};
 use crate::backpressure::Backpressure;
-use machine::{Instant, Out};
+use machine::{Instant, Out, Span};
 use session::{Awaited, Session, Sessions};
 
 /// In bytes.
@@ -33,9 +33,10 @@ impl Aof {
         self.writer.as_ref().map_or(0, AofWriter::buffered)
     }
 
-    /// Whether the disk has stopped taking data, so that no write can be acknowledged.
-    pub(crate) fn is_stalled(&self, now: Instant) -> bool {
-        self.writer.as_ref().is_some_and(|writer| writer.is_stalled(now))
+    /// How long replies have been waiting for the disk without progress.
+    pub(crate) fn wait(&self, now: Instant) -> Span {
+        let since = self.writer.as_ref().and_then(AofWriter::waiting_since);
+        since.map_or(Span(0), |since| now.since(since))
     }
 
     /// Whether writers have to wait for the disk.

@@ -43,8 +43,8 @@ pub(super) struct AofWriter {
     switch_after: Option<u64>,
     /// When the last sync began.
     since: Instant,
-    /// The last written batch, and since when the next one has been waiting for the disk.
-    waiting: Option<(u64, Instant)>,
+    /// The last batch that this policy has released, and since when the next one has been waiting.
+    waiting: Option<(FsyncPolicy, u64, Instant)>,
 }
 
 /// Data not yet written to the kernel.
@@ -190,16 +190,15 @@ impl AofWriter {
     }
 
     /// Notes whether the disk makes progress, at the end of an event-loop iteration.
-    pub(super) fn watch_progress(&mut self, now: Instant) {
-        let earlier = self.waiting.filter(|(written, _)| *written == self.written);
-        self.waiting = (!self.is_written()).then(|| earlier.unwrap_or((self.written, now)));
+    pub(super) fn watch_progress(&mut self, policy: FsyncPolicy, now: Instant) {
+        let (released, since) = (self.released_batch(policy), self.waiting_since().unwrap_or(now));
+        self.waiting = (released < self.submitted).then_some((policy, released, since));
     }
 
-    /// Whether the disk has taken no data for a second.
-    pub(super) fn is_stalled(&self, now: Instant) -> bool {
-        self.waiting.is_some_and(|(written, since)| {
-            written == self.written && now.since(since) > Span::secs(1)
-        })
+    /// Since when replies have been waiting for the disk without progress.
+    pub(super) fn waiting_since(&self) -> Option<Instant> {
+        let (policy, released, since) = self.waiting?;
+        (released == self.released_batch(policy)).then_some(since)
     }
 
     /// Returns the size of the current incremental file in bytes.

@@ -24,6 +24,7 @@ pub(super) fn check(report: &mut Report<'_>) {
     let shards: Vec<(&Shard, Status)> = deployment.serving().filter_map(status).collect();
     deployment.serving().for_each(|shard| asynchronous_primary(report, shard));
     superseded_servers(report);
+    sick_hosts(report);
     if shards.is_empty() {
         return;
     }
@@ -65,6 +66,20 @@ fn superseded_servers(report: &mut Report<'_>) {
             let remedy = format!("{}.", info.field("lossless_reason").unwrap_or_default());
             report.add("lossless-state", Severity::Warning, message, &remedy);
         }
+    }
+}
+
+fn sick_hosts(report: &mut Report<'_>) {
+    for node in &report.deployment.nodes {
+        let cause = node.reading().and_then(|reading| reading.info.field("lossless_sick"));
+        let Some(cause) = cause else { continue };
+        let remedy = if cause.starts_with("disk") {
+            "Check its disk, the free space, and what else uses that disk."
+        } else {
+            "Check its network for packet loss and delay."
+        };
+        let message = format!("The host of {} is sick: {cause}.", node.name());
+        report.add("sick-host", Severity::Warning, message, remedy);
     }
 }
 

@@ -13,6 +13,8 @@ use wire::value::Value;
 
 const REST: Span = Span::millis(300);
 const TIMEOUT: Span = Span::secs(3);
+/// A longer time between two acknowledged writes of hurried clients is a pause.
+const PAUSE: Span = Span::millis(100);
 
 /// What the clients of a deployment have achieved.
 #[derive(Default)]
@@ -26,6 +28,9 @@ pub(super) struct Progress {
     pub(super) highest: [i64; TAGS],
     /// The values that a surviving copy had, below which no recovery may take a counter.
     pub(super) floor: [i64; TAGS],
+    /// When the last write was acknowledged, and the sum of the pauses before it.
+    last_write: u64,
+    paused: u64,
     violation: Option<String>,
 }
 
@@ -35,7 +40,15 @@ impl Progress {
         self.violation.clone().map_or(Ok(()), Err)
     }
 
-    fn on_write(&mut self, request: Pending, value: i64) {
+    /// For how long in all no write has been acknowledged.
+    pub(super) fn paused(&self, now: u64) -> Span {
+        let gap = now - self.last_write;
+        Span(self.paused + if gap > PAUSE.0 { gap } else { 0 })
+    }
+
+    fn on_write(&mut self, request: Pending, value: i64, now: u64) {
+        self.paused = self.paused(now).0;
+        self.last_write = now;
         let Pending { tag, floor, .. } = request;
         self.writes += 1;
         self.written[tag] = request.sent;
@@ -135,7 +148,7 @@ impl Client for PodClient {
             Value::Integer(_) | Value::Array(_) if !request.is_promised => {}
             Value::Integer(value) => {
                 history.on_value(operation, *value, conn.now);
-                self.progress.borrow_mut().on_write(request, *value);
+                self.progress.borrow_mut().on_write(request, *value, conn.now);
             }
             Value::Array(replies) => match &replies[..] {
                 [Value::Array(role), value @ (Value::Null | Value::Bulk(_))]

@@ -34,6 +34,7 @@ pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
             Event::RestoreSnapshot => site.restore_snapshot()?,
             Event::ForgetReplica => site.forget_replica()?,
             Event::Rename => site.rename()?,
+            Event::Sickness(fault, victim) => site.sicken(fault, victim)?,
         }
         if *has_faults {
             site.inject_faults()?;
@@ -111,7 +112,7 @@ impl Site {
     }
 
     /// Sends SIGTERM, and waits for the exit.
-    fn stop(&mut self, set: usize, number: usize) -> Outcome<()> {
+    pub(super) fn stop(&mut self, set: usize, number: usize) -> Outcome<()> {
         if let Some(process) = self.sets[set].pods[number].process {
             self.world.signal(process, Signal::Terminate);
         }

@@ -1,5 +1,6 @@
 //! What a seed selects: the declaration, and the events that follow its founding.
 
+use super::sick_host::{CASES, Fault, Victim};
 use crate::lossless::Persistence;
 use deployment::Shape;
 use sim::SimRng;
@@ -13,6 +14,8 @@ pub(super) struct Plan {
     /// Servers beyond those that hold data.
     pub(super) spares: usize,
     pub(super) persistence: Persistence,
+    /// The servers have an AOF with `appendfsync everysec`.
+    pub(super) has_lazy_aof: bool,
     /// `deployment-peers` is one name for all servers, and not one for each.
     pub(super) has_one_name: bool,
     /// How many zones the servers are in.
@@ -48,6 +51,8 @@ pub(super) enum Event {
     ForgetReplica,
     /// The operator changes `deployment-name`.
     Rename,
+    /// Hosts keep running with a bad disk or a bad link, and recover.
+    Sickness(Fault, Victim),
 }
 
 fn draw_shape(is_cluster: bool, rng: &mut SimRng) -> Shape {
@@ -85,6 +90,7 @@ impl Plan {
             shape,
             spares: usize::from(rng.one_in(3)),
             persistence,
+            has_lazy_aof: false,
             has_one_name: rng.one_in(2),
             zones: rng.pick(&[1, 3]),
             latency: rng.pick(&[200, 2000, 20_000]),
@@ -112,6 +118,25 @@ impl Plan {
             plan.events.insert(position, (event, rng.one_in(4)));
         }
         plan
+    }
+
+    /// Shards of three copies on a local network, and one fault. Consecutive seeds take turns
+    /// through all faults.
+    pub(super) fn with_sick_host(seed: u64) -> Self {
+        let mut rng = SimRng::new(seed ^ 0x7369_636b);
+        let (fault, victim) = CASES[seed as usize % CASES.len()];
+        let is_cluster = rng.one_in(2);
+        let shards = if is_cluster { rng.pick(&[1, 2, 3]) } else { 1 };
+        let has_lazy_aof = rng.one_in(3);
+        Plan {
+            shape: Shape { is_cluster, shards, replicas: 2 },
+            spares: 0,
+            persistence: if has_lazy_aof { Persistence::AtShutdown } else { Persistence::Always },
+            has_lazy_aof,
+            latency: rng.pick(&[200, 2000]),
+            events: vec![(Event::Found, false), (Event::Sickness(fault, victim), false)],
+            ..Plan::new(seed)
+        }
     }
 
     /// How many servers a shape has.

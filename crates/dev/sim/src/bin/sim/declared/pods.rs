@@ -195,8 +195,8 @@ impl Site {
             ("proxy-port", PROXY_PORT.to_string()),
             ("protected-mode", "no".into()),
             ("save", if persistence == Persistence::AtShutdown { "3600 1" } else { "" }.into()),
-            ("appendonly", yes(persistence == Persistence::Always)),
-            ("appendfsync", "always".into()),
+            ("appendonly", yes(persistence == Persistence::Always || self.plan.has_lazy_aof)),
+            ("appendfsync", if self.plan.has_lazy_aof { "everysec" } else { "always" }.into()),
         ];
         directives.extend(self.declaration(set));
         *self.sets[set].pods[number].directives.borrow_mut() = directives;

@@ -1,0 +1,219 @@
+//! What a server concludes about its own disk and network.
+//!
+//! Each server judges only itself. A sick primary asks to be replaced, and a replica does that only
+//! if it is healthier (`protocol/replacement.rs`), so a fault of all hosts causes no failover.
+
+use machine::{Instant, Span};
+use std::fmt;
+
+/// An operation of the disk that takes longer is slow.
+const SLOW_DISK: Span = Span::millis(400);
+/// A disk that completes nothing for this long has stalled.
+const STALLED_DISK: Span = Span::millis(2500);
+/// So many slow waits make a server sick. A wait counts once for each time that it exceeds its
+/// limit, but one hiccup is never enough.
+const SLOW_WAITS: u32 = 4;
+/// Slow waits are forgotten once there has been none for this long.
+const MEMORY: Span = Span::secs(10);
+
+/// What is wrong with a server.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Sickness {
+    /// It cannot write a file.
+    DiskFailed,
+    /// Its disk completes nothing.
+    DiskStalled,
+    /// Replies repeatedly wait for its disk.
+    DiskSlow,
+    /// It repeatedly waits for a majority of the witnesses.
+    NetworkSlow,
+}
+
+impl Sickness {
+    const ALL: [Sickness; 4] =
+        [Sickness::DiskFailed, Sickness::DiskStalled, Sickness::DiskSlow, Sickness::NetworkSlow];
+
+    /// Parses the name that INFO shows.
+    pub fn parse(name: &str) -> Option<Self> {
+        Sickness::ALL.into_iter().find(|sickness| sickness.to_string() == name)
+    }
+
+    /// Whether the disk does not work at all.
+    pub fn is_disk_down(self) -> bool {
+        matches!(self, Sickness::DiskFailed | Sickness::DiskStalled)
+    }
+
+    /// Completes a sentence whose subject is the server, and gives the next step.
+    pub fn description(self) -> &'static str {
+        match self {
+            Sickness::DiskFailed => "cannot write its files. Check its disk and the free space",
+            Sickness::DiskStalled => "has a disk that does not respond. Check that disk",
+            Sickness::DiskSlow => "has a slow disk. Check that disk, and what else uses it",
+            Sickness::NetworkSlow => {
+                "reaches the witnesses slowly. Check its network for packet loss and delay"
+            }
+        }
+    }
+}
+
+impl fmt::Display for Sickness {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Sickness::DiskFailed => "disk-failed",
+            Sickness::DiskStalled => "disk-stalled",
+            Sickness::DiskSlow => "disk-slow",
+            Sickness::NetworkSlow => "network-slow",
+        })
+    }
+}
+
+/// The state of a server's disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Disk {
+    /// The last write of a file has failed.
+    pub has_failed: bool,
+    /// How long ago the disk last completed a part of what replies wait for.
+    pub wait: Span,
+}
+
+impl Disk {
+    /// Whether replies have waited for a second without progress.
+    pub fn is_blocking(self) -> bool {
+        self.wait > Span::secs(1)
+    }
+}
+
+/// How much longer than a healthy server another may take over the network. It grows with
+/// `lossless-lease`, by which an operator allows for distant or starved hosts.
+pub(crate) fn tolerance(lease: Span) -> Span {
+    Span(lease.0 * 3 / 20).max(Span::millis(150))
+}
+
+/// A server's recent waits.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Health {
+    has_failed_disk: bool,
+    disk: Waits,
+    network: Waits,
+    observed: Instant,
+}
+
+impl Health {
+    /// `witnesses`: how long the server has been waiting for the replies of a majority.
+    pub(crate) fn observe(&mut self, disk: Disk, witnesses: Span, lease: Span, now: Instant) {
+        let elapsed = now.since(std::mem::replace(&mut self.observed, now));
+        self.has_failed_disk = disk.has_failed;
+        self.disk.observe(disk.wait, elapsed, SLOW_DISK.max(tolerance(lease)), now);
+        self.network.observe(witnesses, elapsed, tolerance(lease), now);
+    }
+
+    pub(crate) fn sickness(&self) -> Option<Sickness> {
+        let findings = [
+            (self.has_failed_disk, Sickness::DiskFailed),
+            (self.disk.weight > 0 && self.disk.current > STALLED_DISK, Sickness::DiskStalled),
+            (self.disk.count >= SLOW_WAITS, Sickness::DiskSlow),
+            (self.network.count >= SLOW_WAITS, Sickness::NetworkSlow),
+        ];
+        findings.into_iter().find_map(|(applies, sickness)| applies.then_some(sickness))
+    }
+
+    /// Whether this server would serve better than a primary with that sickness.
+    pub(crate) fn is_better_than(&self, primary: Sickness) -> bool {
+        if primary.is_disk_down() {
+            !self.sickness().is_some_and(Sickness::is_disk_down)
+        } else {
+            !self.has_failed_disk && self.disk.count == 0 && self.network.count == 0
+        }
+    }
+
+    /// Whether the network has just been slow, so that a late replica may not be to blame.
+    pub(crate) fn doubts_network(&self, now: Instant) -> bool {
+        self.network.count > 0 && now.since(self.network.last_slow) < Span::secs(1)
+    }
+
+    /// Whether a wait is in progress that may turn out to be slow.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.disk.is_suspect || self.network.is_suspect
+    }
+}
+
+/// Counts the slow waits for one resource.
+#[derive(Clone, Debug, Default)]
+struct Waits {
+    /// The length of the wait in progress.
+    current: Span,
+    /// That wait has lasted for a third of the limit.
+    is_suspect: bool,
+    /// How often it has been counted.
+    weight: u32,
+    count: u32,
+    last_slow: Instant,
+}
+
+impl Waits {
+    /// A wait is slow only if it was suspect at the previous observation and has gone on since. The
+    /// server reads all completions in between, so its own long command is not taken for a wait.
+    fn observe(&mut self, wait: Span, elapsed: Span, limit: Span, now: Instant) {
+        let goes_on = self.is_suspect && wait.0 >= self.current.0 + elapsed.0;
+        let weight =
+            if goes_on { (wait.0 / limit.0).min(u64::from(SLOW_WAITS - 1)) as u32 } else { 0 };
+        if weight > 0 {
+            self.count = self.count.saturating_add(weight.saturating_sub(self.weight));
+            self.last_slow = now;
+        } else if now.since(self.last_slow) > MEMORY {
+            self.count = 0;
+        }
+        self.current = wait;
+        self.is_suspect = wait.0 > limit.0 / 3;
+        self.weight = weight;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::message::LEASE;
+
+    /// Observes, at this interval, a disk whose operations take these times. All in milliseconds.
+    fn after(operations: &[u64], interval: u64) -> Health {
+        let mut health = Health::default();
+        for duration in operations {
+            for wait in (interval..=*duration).step_by(interval as usize) {
+                let disk = Disk { has_failed: false, wait: Span::millis(wait) };
+                health.observe(disk, Span(0), LEASE, health.observed + Span::millis(interval));
+            }
+        }
+        health
+    }
+
+    #[test]
+    fn a_disk_is_sick_after_repeated_slow_operations_or_one_stall() {
+        assert_eq!(after(&[300; 50], 20).sickness(), None);
+        assert_eq!(after(&[2000], 20).sickness(), None);
+        assert_eq!(after(&[500; 3], 20).sickness(), None);
+        assert_eq!(after(&[2000, 500], 20).sickness(), Some(Sickness::DiskSlow));
+        assert_eq!(after(&[500; 4], 20).sickness(), Some(Sickness::DiskSlow));
+        assert_eq!(after(&[3000], 20).sickness(), Some(Sickness::DiskStalled));
+    }
+
+    #[test]
+    fn a_disk_recovers_after_ten_seconds_without_a_slow_operation() {
+        for (quick, sickness) in [(450, Some(Sickness::DiskSlow)), (550, None)] {
+            let operations = [vec![500; 4], vec![20; quick]].concat();
+            assert_eq!(after(&operations, 20).sickness(), sickness);
+        }
+    }
+
+    #[test]
+    fn long_commands_are_not_taken_for_a_slow_disk() {
+        assert_eq!(after(&[5000; 10], 5000).sickness(), None);
+    }
+
+    #[test]
+    fn a_server_with_one_slow_wait_is_better_only_than_one_whose_disk_is_down() {
+        let health = after(&[500], 20);
+        assert!(health.is_better_than(Sickness::DiskFailed));
+        assert!(!health.is_better_than(Sickness::DiskSlow));
+        assert!(!after(&[3000], 20).is_better_than(Sickness::DiskFailed));
+    }
+}

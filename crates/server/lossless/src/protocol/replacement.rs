@@ -1,0 +1,121 @@
+//! How a sick primary is replaced while it holds its lease.
+//!
+//! The primary only asks, in its replication stream, and goes on serving. An in-sync replica stands
+//! for election if it is [healthier](crate::Rule::Healthier).
+
+use super::{Protocol, RANK_DELAY};
+use crate::facts::{Facts, Role};
+use crate::health::Sickness;
+use crate::id::Term;
+use crate::record::Record;
+use crate::rule::Rule;
+use machine::{Instant, Span};
+use std::fmt;
+
+/// The interval at which a sick primary repeats its request.
+const REPEAT: Span = Span::millis(200);
+/// A request that has not been repeated for this long is void.
+const VALIDITY: Span = Span::secs(2);
+/// How long a replica tests itself first. The request is a write to its AOF, and it polls the
+/// witnesses meanwhile, so a fault that it shares with the primary shows in this time.
+const SELF_TEST: Span = Span::millis(250);
+/// For how long a server that was a slow primary does not replace another one. The load may be
+/// what makes any primary slow, and the role must not go round in a circle.
+const REST: Span = Span::secs(600);
+
+/// A primary's request to be replaced.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ReplacementRequest {
+    term: Term,
+    sickness: Sickness,
+}
+
+impl ReplacementRequest {
+    /// Parses the text form.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (term, sickness) = text.strip_prefix("replace-primary ")?.split_once(' ')?;
+        Some(ReplacementRequest { term: Term::parse(term)?, sickness: Sickness::parse(sickness)? })
+    }
+}
+
+impl fmt::Display for ReplacementRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "replace-primary {} {}", self.term, self.sickness)
+    }
+}
+
+/// The requests that a server has sent and received.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Replacement {
+    next_request: Instant,
+    rests_until: Instant,
+    received: Option<Received>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Received {
+    request: ReplacementRequest,
+    first: Instant,
+    last: Instant,
+}
+
+impl Replacement {
+    fn pending(&self, now: Instant) -> Option<Received> {
+        self.received.filter(|received| now.since(received.last) <= VALIDITY)
+    }
+
+    /// The term of the last primary that has asked this replica.
+    pub(super) fn requested_term(&self) -> Option<Term> {
+        self.received.map(|received| received.request.term)
+    }
+
+    /// Whether this replica's primary has asked lately.
+    pub(super) fn is_requested(&self, now: Instant) -> bool {
+        self.pending(now).is_some()
+    }
+}
+
+impl Protocol {
+    /// What is wrong with this server, if anything.
+    pub fn sickness(&self) -> Option<Sickness> {
+        self.health.sickness()
+    }
+
+    /// The request that a sick primary has to send to its replicas now.
+    pub fn next_replacement_request(&mut self, now: Instant) -> Option<ReplacementRequest> {
+        let term = self.tenure().filter(|tenure| tenure.replicas_in_sync() > 0)?.record().term;
+        let sickness = self.sickness().filter(|_| now >= self.replacement.next_request)?;
+        self.replacement.next_request = now + REPEAT;
+        if !sickness.is_disk_down() {
+            self.replacement.rests_until = now + REST;
+        }
+        Some(ReplacementRequest { term, sickness })
+    }
+
+    /// Takes a request from the replication stream.
+    pub fn on_replacement_request(&mut self, request: ReplacementRequest, now: Instant) {
+        let earlier = self.replacement.pending(now).filter(|old| old.request.term == request.term);
+        let first = earlier.map_or(now, |old| old.first);
+        self.replacement.received = Some(Received { request, first, last: now });
+    }
+
+    /// Whether this replica is to replace the record's primary now, as that has requested.
+    pub(super) fn should_replace(&self, record: &Record, facts: &Facts<'_>, now: Instant) -> bool {
+        let Some(Received { request, first, .. }) = self.replacement.pending(now) else {
+            return false;
+        };
+        let mut replicas = record.members[1..].iter();
+        let Some(rank) = replicas.position(|member| member.copy == facts.copy) else {
+            return false;
+        };
+        let may_stand = matches!(facts.role, Role::Replica { watches_lease: true, .. })
+            && facts.acknowledged.is_some()
+            && record.is_enabled;
+        let is_rested = request.sickness.is_disk_down() || now >= self.replacement.rests_until;
+        let is_healthier = self.health.is_better_than(request.sickness) && is_rested;
+        may_stand
+            && request.term == record.term
+            && now >= first + SELF_TEST + Span(RANK_DELAY.0 * rank as u64)
+            && (is_healthier || !Rule::Healthier.applies())
+    }
+}
