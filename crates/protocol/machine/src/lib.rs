@@ -74,7 +74,7 @@ pub use log_format::{LineFormat, LogFormat, TimestampFormat};
 pub use out::{HostSettings, MemoryGauge, Out, Splice, Stopwatch};
 pub use output::{OpenBarriers, Output, OutputBarrier, SharedOrigin};
 pub use parser::{Parsed, Parser};
-pub use rng::Rng;
+pub use rng::{Rng, random_id};
 pub use status::{Detail, Status};
 pub use time::{Instant, Now, Span, UnixMicros};
 pub use tls::{

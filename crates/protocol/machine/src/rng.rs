@@ -25,3 +25,16 @@ impl Rng {
         self.next_u64() % bound.max(1)
     }
 }
+
+/// Generates the 40 hexadecimal digits of a node ID or a replication ID.
+pub fn random_id(mut rng: impl FnMut() -> u64) -> [u8; 40] {
+    let mut id = [0; 40];
+    for digits in id.chunks_mut(16) {
+        let mut bits = rng();
+        for digit in digits {
+            *digit = b"0123456789abcdef"[(bits & 15) as usize];
+            bits >>= 4;
+        }
+    }
+    id
+}

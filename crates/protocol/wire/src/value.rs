@@ -70,6 +70,11 @@ impl Value {
         }
     }
 
+    /// The elements of an array or a set; none for any other value.
+    pub fn items(&self) -> &[Value] {
+        if let Value::Array(items) | Value::Set(items) = self { items } else { &[] }
+    }
+
     /// The bytes of any kind of string.
     pub fn as_bytes(&self) -> Option<&[u8]> {
         match self {

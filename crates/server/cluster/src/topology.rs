@@ -34,16 +34,8 @@ impl PartialOrd for NodeId {
 
 impl NodeId {
     /// Generates a random ID.
-    pub fn random(mut rng: impl FnMut() -> u64) -> Self {
-        let mut id = [0; 40];
-        for digits in id.chunks_mut(16) {
-            let mut bits = rng();
-            for digit in digits {
-                *digit = b"0123456789abcdef"[(bits & 15) as usize];
-                bits >>= 4;
-            }
-        }
-        NodeId(id)
+    pub fn random(rng: impl FnMut() -> u64) -> Self {
+        NodeId(machine::random_id(rng))
     }
 
     /// Parses 40 lowercase hexadecimal digits.

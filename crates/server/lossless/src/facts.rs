@@ -51,6 +51,35 @@ pub struct Facts<'f> {
     pub disk: Disk,
 }
 
+#[cfg(test)]
+impl<'f> Facts<'f> {
+    /// An idle server of a replica set that has reached this offset.
+    pub(crate) fn idle(identity: &'f Identity, copy: CopyId, role: Role<'f>, offset: u64) -> Self {
+        Facts {
+            identity: Some(identity),
+            copy,
+            final_term: None,
+            shutdown_term: None,
+            data_term: None,
+            is_clustered: false,
+            is_managed: false,
+            role,
+            acknowledged: Some(offset),
+            end: offset,
+            last_write: offset,
+            is_electable: true,
+            replicas: &[],
+            min_replicas: 0,
+            has_held_replies: false,
+            needs_shard: false,
+            may_found: false,
+            is_enabling: false,
+            is_paused: false,
+            disk: Disk::default(),
+        }
+    }
+}
+
 impl Facts<'_> {
     /// How much of this shard's history the copy has.
     pub(crate) fn position(&self, shard: ShardId) -> Position {

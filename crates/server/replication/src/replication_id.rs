@@ -8,16 +8,8 @@ pub struct ReplicationId([u8; 40]);
 
 impl ReplicationId {
     /// Generates an ID from a source of random bits.
-    pub fn random(mut rng: impl FnMut() -> u64) -> Self {
-        let mut id = [0; 40];
-        for digits in id.chunks_mut(16) {
-            let mut bits = rng();
-            for digit in digits {
-                *digit = b"0123456789abcdef"[(bits & 15) as usize];
-                bits >>= 4;
-            }
-        }
-        ReplicationId(id)
+    pub fn random(rng: impl FnMut() -> u64) -> Self {
+        ReplicationId(machine::random_id(rng))
     }
 
     /// Parses the wire form. Returns `None` unless it is 40 alphanumeric bytes.

@@ -180,22 +180,13 @@ impl Sentinel {
         cx: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
-        let Some(topic) = topic(id) else { return self.other(id, args, session, cx) };
-        if matches!(id, CommandId::Subscribe | CommandId::Psubscribe) {
-            self.subscriptions.subscribe(topic, &args[1..], session, &mut reply);
-        } else {
-            self.subscriptions.unsubscribe(topic, &args[1..], session, &mut reply);
+        if let Some(topic) = topic(id) {
+            return if matches!(id, CommandId::Subscribe | CommandId::Psubscribe) {
+                self.subscriptions.subscribe(topic, &args[1..], session, &mut reply)
+            } else {
+                self.subscriptions.unsubscribe(topic, &args[1..], session, &mut reply)
+            };
         }
-    }
-
-    fn other(
-        &mut self,
-        id: CommandId,
-        args: &[&[u8]],
-        session: &mut Session,
-        cx: &mut RequestContext<'_>,
-    ) {
-        let mut reply = Reply::new(cx.buffer, session.protocol);
         match id {
             CommandId::Publish if args[1] != wire::sentinel::HELLO_CHANNEL.as_bytes() => {
                 reply.error("ERR Only HELLO messages are accepted by Sentinel instances.");

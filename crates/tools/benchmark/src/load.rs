@@ -7,6 +7,7 @@ use super::targets::{Node, TargetNodes, open_connection, register};
 use super::workload::Template;
 use client::Stream;
 use hdrhistogram::Histogram;
+use machine::Rng;
 use mio::{Events, Interest, Poll};
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -95,7 +96,7 @@ struct Generator<'a> {
     /// Requests not sent yet.
     left: u64,
     done: u64,
-    rng_state: u64,
+    rng: Rng,
     outcome: Outcome,
     last_reply: Instant,
     /// The slot map is out of date.
@@ -111,7 +112,7 @@ impl<'a> Generator<'a> {
             links: Vec::new(),
             left: work.requests,
             done: 0,
-            rng_state: getrandom::u64().map_err(io::Error::other)? | 1,
+            rng: Rng::new(getrandom::u64().map_err(io::Error::other)?),
             outcome: Outcome::new(work.digits),
             last_reply: Instant::now(),
             stale: false,
@@ -171,12 +172,10 @@ impl<'a> Generator<'a> {
         link.written = 0;
         link.awaited = count as usize;
         let Node { tags, .. } = &self.spread.nodes[link.node];
-        let rng_state = &mut self.rng_state;
         for _ in 0..count {
-            let tag = (!tags.is_empty()).then(|| tags[random(rng_state) as usize % tags.len()]);
-            let range = self.work.load.range.map(|range| range.max(1));
-            let rng_state = &mut *rng_state;
-            let draw = range.map(|range| move || random(rng_state) % range);
+            let rng = &mut self.rng;
+            let tag = (!tags.is_empty()).then(|| tags[rng.below(tags.len() as u64) as usize]);
+            let draw = self.work.load.range.map(|range| move || rng.below(range));
             self.work.template.append(&mut link.out, tag.as_ref(), draw);
         }
         link.sent_at = Instant::now();
@@ -327,12 +326,4 @@ impl Link {
             (again, _) => Ok(Progress::Moved(again)),
         }
     }
-}
-
-/// xorshift; the choice of keys need not be unpredictable.
-fn random(state: &mut u64) -> u64 {
-    *state ^= *state << 13;
-    *state ^= *state >> 7;
-    *state ^= *state << 17;
-    *state >> 1
 }

@@ -135,13 +135,6 @@ fn text(value: &Value) -> String {
     String::from_utf8_lossy(value.as_bytes().unwrap_or_default()).into_owned()
 }
 
-fn items(value: &Value) -> &[Value] {
-    match value {
-        Value::Array(items) | Value::Set(items) => items,
-        _ => &[],
-    }
-}
-
 /// Adds what the server says of a command, and of its subcommands.
 fn entry(name: &str, about: &Value, entries: &mut Vec<Entry>) {
     let mut entry = Entry { name: name.replace('|', " ").to_ascii_uppercase(), ..Entry::default() };
@@ -152,7 +145,7 @@ fn entry(name: &str, about: &Value, entries: &mut Vec<Entry>) {
             "group" => entry.group = text(value),
             "arguments" => {
                 let all: Vec<String> =
-                    items(value).iter().map(|argument| parse_argument(argument).text()).collect();
+                    value.items().iter().map(|argument| parse_argument(argument).text()).collect();
                 entry.arguments = all.join(" ");
             }
             "subcommands" => {
@@ -194,8 +187,8 @@ fn parse_argument(value: &Value) -> ArgumentSyntax {
             "name" => shape.name = text(value),
             "type" => shape.kind = text(value),
             "token" => shape.token = Some(text(value)),
-            "flags" => shape.flags = items(value).iter().map(text).collect(),
-            "arguments" => shape.parts = items(value).iter().map(parse_argument).collect(),
+            "flags" => shape.flags = value.items().iter().map(text).collect(),
+            "arguments" => shape.parts = value.items().iter().map(parse_argument).collect(),
             _ => {}
         }
     }

@@ -53,12 +53,6 @@ impl Connection {
         self.reject_error(reply)
     }
 
-    /// The reply to a request that has been sent. An error reply is an error.
-    pub fn next_reply(&mut self) -> Result<Value> {
-        let reply = self.receive().map_err(|error| self.broken(error))?;
-        self.reject_error(reply)
-    }
-
     fn reject_error(&self, reply: Value) -> Result<Value> {
         match ErrorReply::of(&reply) {
             Some(error) => Err(Error::Reply(self.endpoint.clone(), error)),

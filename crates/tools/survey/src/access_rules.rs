@@ -1,6 +1,6 @@
 //! A server's ACL users and replication login, reduced to what can be compared without the secrets.
 
-use crate::record::{Record, items};
+use crate::record::Record;
 use client::reply::text;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,11 +25,11 @@ impl AccessRules {
         let name = Record::read(config).0.remove("masteruser").filter(|name| !name.is_empty());
         // A password need not be UTF-8.
         let is_password = |pair: &&[Value]| pair[0].as_bytes() == Some(b"masterauth");
-        let password = items(config).chunks_exact(2).find(is_password);
+        let password = config.items().chunks_exact(2).find(is_password);
         let password =
             password.and_then(|pair| pair[1].as_bytes()).filter(|bytes| !bytes.is_empty());
         AccessRules {
-            users: items(list).iter().filter_map(text).filter_map(user).collect(),
+            users: list.items().iter().filter_map(text).filter_map(user).collect(),
             login: password
                 .map(|bytes| (name.unwrap_or_else(|| "default".into()), hash_rule(bytes))),
         }

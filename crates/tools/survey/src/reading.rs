@@ -3,7 +3,7 @@
 use crate::access_rules::AccessRules;
 use crate::deployment::Kind;
 use crate::directives::{self, NO_FAILOVER};
-use crate::record::{Record, items};
+use crate::record::Record;
 use client::info::{Info, address, attribute, number};
 use client::reply::text;
 use client::{Address, Code, Connection, ErrorReply, Result};
@@ -131,12 +131,12 @@ impl Reading {
             _ => {
                 // Optional: a user need not have the permission.
                 let reply = connection.request(&["PUBSUB", "NUMSUB", "__sentinel__:hello"])?;
-                reading.has_sentinels = matches!(items(&reply), [_, Value::Integer(1..)]);
+                reading.has_sentinels = matches!(reply.items(), [_, Value::Integer(1..)]);
             }
         }
         if !reading.is_sentinel() {
             let entries = reading.ask(connection, &["SLOWLOG", "GET", SLOW_COMMANDS])?;
-            reading.slow_log = items(&entries).iter().filter_map(SlowCommand::read).collect();
+            reading.slow_log = entries.items().iter().filter_map(SlowCommand::read).collect();
             reading.slow_log.retain(|entry| entry.client != CLIENT_NAME);
             match recent.filter(|recent| !recent.config.0.is_empty()) {
                 Some(recent) => {
@@ -366,11 +366,11 @@ impl Reading {
 
 impl SlowCommand {
     fn read(entry: &Value) -> Option<SlowCommand> {
-        let [_, time, duration, command, address, name, ..] = items(entry) else { return None };
+        let [_, time, duration, command, address, name, ..] = entry.items() else { return None };
         Some(SlowCommand {
             time: text(time)?.parse().ok()?,
             duration_us: text(duration)?.parse().ok()?,
-            command: items(command).iter().filter_map(text).collect(),
+            command: command.items().iter().filter_map(text).collect(),
             client: text(name).filter(|name| !name.is_empty()).or(text(address))?,
         })
     }

@@ -12,13 +12,13 @@ pub struct Record(pub BTreeMap<String, String>);
 impl Record {
     /// Reads an array of alternating names and values.
     pub(crate) fn read(reply: &Value) -> Record {
-        let pairs = items(reply).chunks_exact(2);
+        let pairs = reply.items().chunks_exact(2);
         Record(pairs.filter_map(|pair| Some((text(&pair[0])?, text(&pair[1])?))).collect())
     }
 
     /// Reads an array of records.
     pub(crate) fn read_all(reply: &Value) -> Vec<Record> {
-        items(reply).iter().map(Record::read).collect()
+        reply.items().iter().map(Record::read).collect()
     }
 
     /// The value of a field.
@@ -39,13 +39,5 @@ impl Record {
     /// The fields `ip` and `port`.
     pub(crate) fn ip_and_port(&self) -> Option<Address> {
         Some((self.text("ip")?.into(), self.text("port")?.parse().ok()?))
-    }
-}
-
-/// The elements of an array; none for any other reply.
-pub fn items(reply: &Value) -> &[Value] {
-    match reply {
-        Value::Array(items) => items,
-        _ => &[],
     }
 }

@@ -45,8 +45,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("planner", &["wire"]),
     ("client", &["wire", "connector", "planner", "tls"]),
     ("recovery", &["authority", "lossless", "client", "planner"]),
-    ("benchmark", &["wire", "client", "driver"]),
-    ("cli", &["wire", "client", "store"]),
+    ("benchmark", &["wire", "machine", "client", "driver"]),
+    ("cli", &["wire", "machine", "client", "store"]),
     ("preflight", &["wire", "client", "node"]),
     ("survey", &["wire", "client", "planner"]),
     ("transfer", &["wire", "client", "planner", "store", "object-storage"]),
@@ -96,7 +96,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("testkit", &["wire", "tls"]),
-    ("systest", &["wire", "testkit"]),
+    ("systest", &["wire", "machine", "testkit"]),
     // Tidy counts the command table of `wire`, and the load generator uses `tls`.
     ("xtask", &["wire", "testkit", "tls"]),
 ];

@@ -22,30 +22,8 @@ fn advance(protocol: &mut Protocol) -> Option<Event> {
 }
 
 fn advance_as(protocol: &mut Protocol, role: Role<'_>, now: Instant) -> Option<Event> {
-    let identity = Identity::new(Address::parse("h:2").unwrap(), None);
-    let facts = Facts {
-        identity: identity.as_ref(),
-        copy: CopyId(2),
-        final_term: None,
-        shutdown_term: None,
-        data_term: None,
-        is_clustered: false,
-        is_managed: false,
-        role,
-        acknowledged: Some(0),
-        end: 0,
-        last_write: 0,
-        is_electable: true,
-        replicas: &[],
-        min_replicas: 0,
-        has_held_replies: false,
-        needs_shard: false,
-        may_found: false,
-        is_enabling: false,
-        is_paused: false,
-        disk: crate::Disk::default(),
-    };
-    protocol.advance(&facts, now)
+    let identity = Identity::new(Address::parse("h:2").unwrap(), None).unwrap();
+    protocol.advance(&Facts::idle(&identity, CopyId(2), role, 0), now)
 }
 
 fn answer(protocol: &mut Protocol, witness: u16, record: Record) {

@@ -249,27 +249,15 @@ impl World {
         });
         let is_founder = own.primary.is_none() && !self.checker.is_disabled;
         let facts = Facts {
-            identity: Some(&own.identity),
-            copy: process.copy.id(),
-            final_term: None,
-            shutdown_term: None,
             data_term: process.data_term,
-            is_clustered: false,
-            is_managed: false,
-            role,
             acknowledged,
-            end: process.log.len() as u64,
-            last_write: process.log.len() as u64,
-            is_electable: true,
             replicas: &process.replicas,
             min_replicas: self.min_replicas,
             has_held_replies: !process.held.is_empty(),
             needs_shard: is_founder,
             // A shard that follows a disabled one is correct, but a run checks only one.
             may_found: is_founder && !self.checker.is_disabling,
-            is_enabling: false,
-            is_paused: false,
-            disk: crate::Disk::default(),
+            ..Facts::idle(&own.identity, process.copy.id(), role, process.log.len() as u64)
         };
         if let Some(event) = process.protocol.advance(&facts, self.net.now) {
             self.log(format_args!("server {server}: {event:?}"));

@@ -20,14 +20,8 @@ impl Node {
         args: &[&[u8]],
         cx: &mut RequestContext<'_>,
     ) {
-        self.monitors.feed_always(
-            command::get(id),
-            &*session,
-            args,
-            cx.now.wall,
-            cx.buffer,
-            cx.out,
-        );
+        let spec = command::get(id);
+        self.monitors.feed_always(spec, session, args, cx.now.wall, cx.buffer, cx.out);
         match self.prepare_function(id, session, args, cx) {
             Ok((callee, keys, rules)) => {
                 let spec = command::get(id);

@@ -37,14 +37,8 @@ impl Node {
         args: &[&[u8]],
         cx: &mut RequestContext<'_>,
     ) {
-        self.monitors.feed_always(
-            command::get(id),
-            &*session,
-            args,
-            cx.now.wall,
-            cx.buffer,
-            cx.out,
-        );
+        let spec = command::get(id);
+        self.monitors.feed_always(spec, session, args, cx.now.wall, cx.buffer, cx.out);
         let by_name = matches!(id, CommandId::Evalsha | CommandId::EvalshaRo);
         let read_only = matches!(id, CommandId::EvalRo | CommandId::EvalshaRo);
         let prepared = self.prepare(args, by_name, read_only, session, cx);

@@ -10,6 +10,7 @@ mod route;
 use crate::consistency::Error;
 use client::ConnectionOptions;
 use counts::{Counts, line, report};
+use machine::Rng;
 use route::Route;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -91,7 +92,7 @@ struct Worker {
     counters: Vec<(String, Option<i64>)>,
     /// When each slot group became unavailable.
     down: Vec<Option<Instant>>,
-    rng_state: u64,
+    rng: Rng,
 }
 
 impl Worker {
@@ -101,13 +102,13 @@ impl Worker {
             counters: mine.map(|i| (format!("key_{i}"), None)).collect(),
             down: vec![None; route.parts()],
             route,
-            rng_state: number as u64 + 1,
+            rng: Rng::new(number as u64),
         }
     }
 
     fn run(mut self, counts: &Counts) {
         while !counts.stop.load(Ordering::Relaxed) {
-            let index = self.random() % self.counters.len();
+            let index = self.rng.below(self.counters.len() as u64) as usize;
             if !self.step(index, counts) {
                 std::thread::sleep(PAUSE);
             }
@@ -200,14 +201,6 @@ impl Worker {
         } else if let Some(since) = self.down[part].take() {
             counts.longest_us.fetch_max(since.elapsed().as_micros() as u64, Ordering::Relaxed);
         }
-    }
-
-    /// xorshift; the order of the counters need not be unpredictable.
-    fn random(&mut self) -> usize {
-        self.rng_state ^= self.rng_state << 13;
-        self.rng_state ^= self.rng_state >> 7;
-        self.rng_state ^= self.rng_state << 17;
-        self.rng_state as usize
     }
 }
 

@@ -9,7 +9,6 @@ use client::{Address, Code, Connection, Result};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use survey::record::items;
 use survey::units::name;
 use survey::{Access, Deployment, Kind, Node, explain};
 use wire::value::Value;
@@ -135,7 +134,7 @@ fn read_primary(primary: &Node, access: &Access, limit: Duration) -> Rankings {
 
 /// A field of HOTKEYS GET.
 fn result<'r>(reply: &'r Value, field: &str) -> Option<&'r Value> {
-    let mut pairs = items(items(reply).first()?).chunks_exact(2);
+    let mut pairs = reply.items().first()?.items().chunks_exact(2);
     pairs.find(|pair| pair[0].as_bytes() == Some(field.as_bytes())).map(|pair| &pair[1])
 }
 
@@ -155,7 +154,7 @@ fn find_hot(connection: &mut Connection, tally: &mut Tally) -> Result<()> {
         reply = connection.query(&["HOTKEYS", "GET"])?;
     }
     let millis = number(result(&reply, "collection-duration-ms")).unwrap_or(0).max(1);
-    for pair in result(&reply, "by-cpu-time-us").map_or(&[][..], items).chunks_exact(2) {
+    for pair in result(&reply, "by-cpu-time-us").map_or(&[][..], Value::items).chunks_exact(2) {
         if let (Some(key), Some(micros)) = (pair[0].as_bytes(), number(pair.get(1))) {
             tally.add(key, None, micros.saturating_mul(1000).div_ceil(millis));
         }
@@ -178,8 +177,8 @@ fn scan(connection: &mut Connection, limit: Duration, tally: &mut Tally) -> Resu
                 return Ok(Some((100 * scanned / total.max(1)).min(99)));
             }
             let reply = connection.query(&["SCAN", &cursor, "COUNT", "200"])?;
-            let [next, keys] = items(&reply) else { return Err(connection.unexpected(&reply)) };
-            let keys: Vec<&[u8]> = items(keys).iter().filter_map(Value::as_bytes).collect();
+            let [next, keys] = reply.items() else { return Err(connection.unexpected(&reply)) };
+            let keys: Vec<&[u8]> = keys.items().iter().filter_map(Value::as_bytes).collect();
             for (key, size) in keys.iter().zip(sizes(connection, &keys)?) {
                 if let Some(size) = size {
                     tally.add(key, Some(database), size);

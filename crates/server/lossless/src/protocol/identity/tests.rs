@@ -102,26 +102,11 @@ impl Server {
             return self.protocol.announce_loading(Some(&self.identity), self.copy, false, now);
         }
         let facts = Facts {
-            identity: Some(&self.identity),
-            copy: self.copy,
-            final_term: None,
             shutdown_term: self.shutdown_term,
             data_term: Some(DataTerm::of(&record())),
-            is_clustered: false,
-            is_managed: false,
-            role: self.role,
             acknowledged: self.has_saved_state.then_some(self.offset),
-            end: self.offset,
-            last_write: self.offset,
-            is_electable: true,
-            replicas: &[],
-            min_replicas: 0,
-            has_held_replies: false,
-            needs_shard: false,
-            may_found: false,
-            is_enabling: false,
-            is_paused: false,
             disk: self.disk,
+            ..Facts::idle(&self.identity, self.copy, self.role, self.offset)
         };
         self.events.extend(self.protocol.advance(&facts, now));
     }

@@ -51,6 +51,9 @@ enum Step {
     Template(Box<TemplateDecoder>),
 }
 
+/// The step after the present one; `None` while that needs more input.
+type Next = Result<Option<Step>, ErrorKind>;
+
 /// Lengths that stand for scores without digits.
 mod score {
     pub(super) const NAN: u8 = 253;
@@ -145,7 +148,7 @@ impl ValueDecoder {
                 Step::Count => self.count(fields, settings, input)?,
                 Step::First => self.first(fields, settings, input)?,
                 Step::Second(_) => self.second(fields, settings, input)?,
-                Step::Score { .. } => self.score(fields, settings, input)?,
+                Step::Score { .. } => self.score(settings, input)?,
                 Step::Node { .. } => self.node(fields, settings, input)?,
             };
             let Some(step) = step else { return Ok(None) };
@@ -153,36 +156,21 @@ impl ValueDecoder {
         }
     }
 
-    fn whole(
-        &mut self,
-        fields: &mut Fields,
-        settings: &Settings,
-        input: &mut &[u8],
-    ) -> Result<Option<Step>, ErrorKind> {
+    fn whole(&mut self, fields: &mut Fields, settings: &Settings, input: &mut &[u8]) -> Next {
         let Some(text) = fields.text(self.target(Target::Bytes), input)? else { return Ok(None) };
         let bytes = text.into_bytes();
         self.build(0, settings, |builder, code| builder.take(code, &bytes, settings))?;
         Ok(Some(Step::First))
     }
 
-    fn count(
-        &mut self,
-        fields: &mut Fields,
-        settings: &Settings,
-        input: &mut &[u8],
-    ) -> Result<Option<Step>, ErrorKind> {
+    fn count(&mut self, fields: &mut Fields, settings: &Settings, input: &mut &[u8]) -> Next {
         let Some(count) = fields.number(input)? else { return Ok(None) };
         self.left = count;
         self.build(count, settings, |_, _| Ok(()))?;
         Ok(Some(Step::First))
     }
 
-    fn first(
-        &mut self,
-        fields: &mut Fields,
-        settings: &Settings,
-        input: &mut &[u8],
-    ) -> Result<Option<Step>, ErrorKind> {
+    fn first(&mut self, fields: &mut Fields, settings: &Settings, input: &mut &[u8]) -> Next {
         if self.code == code::LIST_QUICKLIST {
             return Ok(Some(Step::Node { plain: false }));
         }
@@ -203,12 +191,7 @@ impl ValueDecoder {
         self.element(settings, |builder| builder.add(&text, settings))
     }
 
-    fn second(
-        &mut self,
-        fields: &mut Fields,
-        settings: &Settings,
-        input: &mut &[u8],
-    ) -> Result<Option<Step>, ErrorKind> {
+    fn second(&mut self, fields: &mut Fields, settings: &Settings, input: &mut &[u8]) -> Next {
         match self.code {
             code::ZSET_2 => {
                 let Some(bits) = fields.array(input) else { return Ok(None) };
@@ -243,12 +226,7 @@ impl ValueDecoder {
         }
     }
 
-    fn score(
-        &mut self,
-        _fields: &mut Fields,
-        settings: &Settings,
-        input: &mut &[u8],
-    ) -> Result<Option<Step>, ErrorKind> {
+    fn score(&mut self, settings: &Settings, input: &mut &[u8]) -> Next {
         let Step::Score { text, left, .. } = &mut self.step else { return Ok(None) };
         let (bytes, rest) = input.split_at(input.len().min(usize::from(*left)));
         append(text, bytes, 0);
@@ -265,24 +243,14 @@ impl ValueDecoder {
         self.scored(&member, score, settings)
     }
 
-    fn scored(
-        &mut self,
-        member: &[u8],
-        score: f64,
-        settings: &Settings,
-    ) -> Result<Option<Step>, ErrorKind> {
+    fn scored(&mut self, member: &[u8], score: f64, settings: &Settings) -> Next {
         if score.is_nan() {
             return Err(self.fault(CollectionError::Score));
         }
         self.element(settings, |builder| builder.add_scored(member, score, settings))
     }
 
-    fn node(
-        &mut self,
-        fields: &mut Fields,
-        settings: &Settings,
-        input: &mut &[u8],
-    ) -> Result<Option<Step>, ErrorKind> {
+    fn node(&mut self, fields: &mut Fields, settings: &Settings, input: &mut &[u8]) -> Next {
         let Some(text) = fields.text(self.target(Target::Bytes), input)? else { return Ok(None) };
         let (text, code) = (text.into_bytes(), self.code);
         let plain = matches!(self.step, Step::Node { plain: true });
@@ -303,7 +271,7 @@ impl ValueDecoder {
         &mut self,
         settings: &Settings,
         add: impl FnOnce(&mut Builder) -> Result<(), CollectionError>,
-    ) -> Result<Option<Step>, ErrorKind> {
+    ) -> Next {
         self.left = self.left.saturating_sub(1);
         self.build(0, settings, |builder, _| add(builder))?;
         Ok(Some(Step::First))
