@@ -7,12 +7,12 @@ use std::fs;
 use std::path::PathBuf;
 use testkit::{Outcome, Server, wait_until};
 
-/// Replaces the content of the last incremental AOF file, and returns the file's path.
-fn damage_aof(server: &Server) -> PathBuf {
+/// Replaces the content of the last AOF file with this suffix, and returns the file's path.
+fn damage_aof(server: &Server, suffix: &str) -> PathBuf {
     let files = fs::read_dir(server.dir.file("appendonlydir")).expect("the AOF's directory");
     let paths = files.map(|file| file.expect("a file").path());
-    let last = paths.filter(|path| path.to_string_lossy().ends_with(".incr.aof")).max();
-    let path = last.expect("an incremental file");
+    let last = paths.filter(|path| path.to_string_lossy().ends_with(suffix)).max();
+    let path = last.expect("such a file");
     fs::write(&path, "*3\r\n$3\r\nSET\r\n$5\r\nstray\r\n$1\r\n1\r\ndamage\r\n")
         .expect("it is written");
     path
@@ -48,12 +48,12 @@ fn a_primary_that_cannot_save_is_replaced_and_named_and_exits_on_sigterm() {
 
 #[test]
 fn a_damaged_aof_is_renamed_only_once_another_copy_is_serving() {
-    for step in [0, 1] {
+    for (step, suffix) in [(0, ".incr.aof"), (1, ".incr.aof"), (0, ".manifest")] {
         let mut set = Deployment::start(3, DURABLE);
         expect(set.proxy(0), "SET a 1", "OK");
         let damaged = (set.primary() + step) % 3;
         cut_power(&mut set);
-        let path = damage_aof(&set.servers[damaged]);
+        let path = damage_aof(&set.servers[damaged], suffix);
 
         set.servers[damaged].respawn().expect("it starts");
         set.servers[damaged].dir.wait_for_log("is renamed once another copy");

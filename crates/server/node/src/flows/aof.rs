@@ -55,11 +55,12 @@ impl Node {
                 self.files.aof_mut().start_at_stream_end(&self.stream, db);
                 self.finish_startup(now, out);
             }
-            AofAction::Fail(why) => {
-                out.log(
-                    Level::Warning,
-                    format_args!("Fatal error with the append only file: {why}. Nothing was lost."),
-                );
+            AofAction::Damaged(why) if !self.files.aof_mut().is_exit_deferred() => {
+                log_failure(&why, out);
+                self.on_damaged_file(self.config.aof.dirname.clone(), out);
+            }
+            AofAction::Damaged(why) | AofAction::Fail(why) => {
+                log_failure(&why, out);
                 out.act(Action::Exit { status: 1 });
             }
             AofAction::RejectWrites => self.disconnect_disk_waiters(out),
@@ -253,4 +254,9 @@ impl Node {
             self.sessions.disconnect(conn, out);
         }
     }
+}
+
+fn log_failure(why: &str, out: &mut Out) {
+    let text = "Fatal error with the append only file";
+    out.log(Level::Warning, format_args!("{text}: {why}. Nothing was lost."));
 }

@@ -102,6 +102,8 @@ pub(crate) enum AofAction {
     Load(Vec<String>),
     /// Start serving: the data is loaded and the AOF is set up.
     Serve,
+    /// Nothing can be loaded, because the manifest is invalid.
+    Damaged(String),
     /// A fatal error.
     Fail(String),
     /// A write failed, so the batches that replies wait for will never complete.
@@ -267,6 +269,10 @@ impl Aof {
                 Discovered::Foreign => AofAction::Foreign,
                 Discovered::Pending => AofAction::Wait,
                 Discovered::Failed(why) => AofAction::Fail(why),
+                Discovered::Damaged(why) => {
+                    self.stage = Stage::Loading;
+                    AofAction::Damaged(why)
+                }
                 Discovered::Nothing => self.load(Manifest::default(), config),
                 Discovered::Parts(manifest) => self.load(manifest, config),
                 Discovered::Single(manifest) => {
@@ -283,7 +289,7 @@ impl Aof {
                         self.manifest = manifest
                     }
                     // A damaged manifest lists nothing worth preserving.
-                    Discovered::Nothing | Discovered::Failed(_) => {}
+                    Discovered::Nothing | Discovered::Damaged(_) | Discovered::Failed(_) => {}
                 }
                 match aim {
                     DiscoveryGoal::On => self.require_new_base(out),

@@ -55,6 +55,8 @@ pub(super) enum Discovered {
     Parts(Manifest),
     /// A pre-7.0 single-file AOF outside the AOF directory, and the manifest that will list it.
     Single(Manifest),
+    /// The manifest is invalid.
+    Damaged(String),
     Failed(String),
 }
 
@@ -99,7 +101,7 @@ impl Discovery {
                 FileOwner::Aof.submit(FileOp::Close { file }, out);
                 match Manifest::parse(bytes) {
                     Ok(manifest) => self.found(manifest, config, out),
-                    Err(flaw) => Discovered::Failed(manifest_error(flaw, config)),
+                    Err(flaw) => Discovered::Damaged(manifest_error(flaw, config)),
                 }
             }
             (Stage::Manifest(_), Err(_)) if self.names_only => Discovered::Nothing,
@@ -140,7 +142,7 @@ impl Discovery {
         let file = self.file;
         if len > MAX_MANIFEST_LEN as u64 {
             FileOwner::Aof.submit(FileOp::Close { file }, out);
-            return Discovered::Failed(format!("{} is larger than 16 MiB", config.manifest()));
+            return Discovered::Damaged(format!("{} is larger than 16 MiB", config.manifest()));
         }
         let read = FileOp::Read { file, len: MAX_MANIFEST_LEN };
         self.stage = Stage::Manifest(FileOwner::Aof.submit(read, out));
