@@ -62,6 +62,8 @@ const LONG_RUNS: &[Row] = &[
         "downtime when a cluster loses primaries or a host"),
     ("failover/lossless", 50, lossless::downtime::run,
         "downtime of lossless shards with default timeouts (needs root, 45 min)"),
+    ("failover/sick-hosts", 1, deployments::sick_hosts::run,
+        "pauses of writes while one host has a bad disk or link (needs root, 20 min)"),
     ("failover/sentinel", 20, sentinels::run,
         "downtime and lost writes under Sentinels, compared with Redis (17 min)"),
     ("failover/sentinel-layouts", 3, layouts::run,

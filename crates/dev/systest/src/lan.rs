@@ -8,7 +8,9 @@ use std::os::fd::AsFd;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
-use testkit::run_checked;
+use testkit::{Script, run_checked};
+
+const BAD_LINK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/lan/bad_link.py");
 
 /// A host on the network.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -106,6 +108,24 @@ impl Lan {
     /// Reconnects a host.
     pub(crate) fn plug(&self, host: Host) -> Result<()> {
         self.port(host, "master switch")
+    }
+
+    /// Makes a host's link lose this percentage of the packets and delay the others, in each
+    /// direction, until the result is dropped. The host is then unplugged. A relay does this,
+    /// because not every kernel has netem.
+    pub(crate) fn degrade(&self, host: Host, loss: u32, delay_ms: u32) -> Result<Script> {
+        let (switch, name) = (self.namespace("switch"), host.name());
+        ip(&format!("-n {switch} link add name {name}-port type veth peer name {name}-relay"))?;
+        ip(&format!("-n {switch} link set dev {name}-relay up"))?;
+        ip(&format!("-n {switch} link set dev {name}-port up"))?;
+        let mut command = Command::new("ip");
+        command.args(["netns", "exec", &switch, "python3", BAD_LINK, name]);
+        command.args([format!("{name}-relay"), loss.to_string(), delay_ms.to_string()]);
+        let relay = Script::start(&mut command)?;
+        relay.line("ready")?;
+        self.unplug(host)?;
+        ip(&format!("-n {switch} link set dev {name}-port master switch"))?;
+        Ok(relay)
     }
 
     /// Gives a host another address in 10.0.0.0/24. [`Lan::address`] then no longer applies to it.

@@ -4,6 +4,7 @@
 //! A replica set and a cluster run concurrently, each with half of the rounds.
 
 mod hosts;
+pub(crate) mod sick_hosts;
 
 use super::Options;
 use super::rng::Rng;
@@ -57,7 +58,10 @@ fn run_topology(
     let lan = Lan::of(&hosts::ALL)?;
     let mut hosts = Hosts::new(&lan, &options.ours, shapes[0])?;
     lan.inside(hosts::CLIENT, || {
-        let keys = found(&mut hosts, name)?;
+        let elapsed = found(&mut hosts)?;
+        println!("{name}: the first write succeeded after {elapsed:.2?}");
+        ensure!(elapsed < FOUNDING || hosts.shape.shards > 1, "that is more than {FOUNDING:?}");
+        let keys = populate(&hosts)?;
         let check = hosts.start_check()?;
         for round in 1..=rounds {
             let event = match rng.below(8) {
@@ -82,14 +86,16 @@ fn run_topology(
     })
 }
 
-/// Starts the servers, and returns the keys that it has written.
-fn found(hosts: &mut Hosts<'_>, name: &str) -> Result<Vec<String>> {
+/// Starts the servers, and returns the time until the first write.
+fn found(hosts: &mut Hosts<'_>) -> Result<Duration> {
     (0..hosts::COUNT).try_for_each(|host| hosts.start(host))?;
     let began = Instant::now();
     eventually("the first write", || hosts.proxy()?.query("SET first 1").map(drop))?;
-    let elapsed = began.elapsed();
-    println!("{name}: the first write succeeded after {elapsed:.2?}");
-    ensure!(elapsed < FOUNDING || hosts.shape.shards > 1, "that is more than {FOUNDING:?}");
+    Ok(began.elapsed())
+}
+
+/// Returns the keys that it has written.
+fn populate(hosts: &Hosts<'_>) -> Result<Vec<String>> {
     hosts.settle()?;
     let keys: Vec<String> = (0..KEYS).map(|number| format!("key:{number}")).collect();
     let mut proxy = hosts.proxy()?;

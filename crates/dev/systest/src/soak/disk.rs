@@ -45,6 +45,14 @@ impl Disk {
         self.holder.process.id()
     }
 
+    /// A program that sees it.
+    pub(super) fn command(&self, program: &Command) -> Command {
+        let mut command = Command::new("nsenter");
+        command.args(["--mount", "--target", &self.holder().to_string()]);
+        command.arg(program.get_program()).args(program.get_args());
+        command
+    }
+
     /// Changes how it is mounted: `size=64m`; `ro`, if nobody writes to it; `abort`, as the system
     /// does by itself when a real disk fails.
     pub(super) fn remount(&self, how: &str) -> Result<()> {
@@ -66,9 +74,8 @@ impl Disk {
 
     fn run(&self, script: &str) -> Result<()> {
         let script = &format!("{PATH}; {script}");
-        let mut command = Command::new("nsenter");
-        command.args(["--mount", "--target", &self.holder().to_string(), "sh", "-c", script]);
-        run_checked(command.args([&self.dir, &self.image]))
+        let mut shell = Command::new("sh");
+        run_checked(&mut self.command(shell.args(["-c", script]).args([&self.dir, &self.image])))
     }
 
     /// Fills the free space with a file.

@@ -1,6 +1,7 @@
 //! Three named hosts whose addresses change, and the servers of one deployment on them.
 
 use crate::lan::{Host, Lan};
+use crate::soak::disk::Disk;
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
@@ -19,7 +20,7 @@ pub(super) const COUNT: usize = 3;
 /// The client port and the proxy port of a host's first server.
 const PORT: u16 = 7000;
 const PROXY_PORT: u16 = 7500;
-const PASSWORD: &str = "secret";
+pub(super) const PASSWORD: &str = "secret";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Shape {
@@ -43,6 +44,8 @@ pub(super) struct Hosts<'l> {
     addresses: [Ipv4Addr; COUNT],
     last_octet: u8,
     processes: BTreeMap<usize, Process>,
+    /// The servers that have a disk of their own.
+    disks: BTreeMap<usize, Disk>,
     dir: TestDir,
 }
 
@@ -54,9 +57,32 @@ fn name(server: usize) -> String {
 impl<'l> Hosts<'l> {
     pub(super) fn new(lan: &'l Lan, program: &'l Path, shape: Shape) -> Result<Self> {
         let addresses = [1, 2, 3].map(|octet| Ipv4Addr::new(10, 0, 0, octet));
-        let (processes, dir, peers) = (BTreeMap::new(), TestDir::new(), shape.servers());
-        let hosts = Hosts { lan, program, shape, peers, addresses, last_octet: 9, processes, dir };
+        let hosts = Hosts {
+            lan,
+            program,
+            shape,
+            peers: shape.servers(),
+            addresses,
+            last_octet: 9,
+            processes: BTreeMap::new(),
+            disks: BTreeMap::new(),
+            dir: TestDir::new(),
+        };
         hosts.publish().map(|()| hosts)
+    }
+
+    /// Gives each server a disk that can fail, before it starts.
+    pub(super) fn mount_disks(&mut self) -> Result<()> {
+        for server in 0..self.peers {
+            let dir = self.dir.file(&server.to_string());
+            fs::create_dir_all(&dir)?;
+            self.disks.insert(server, Disk::with_journal(&dir)?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn disks_of(&self, host: usize) -> impl Iterator<Item = &Disk> {
+        self.disks.values().skip(host).step_by(COUNT)
     }
 
     /// Writes the file that the processes see as `/etc/hosts`.
@@ -107,8 +133,12 @@ impl<'l> Hosts<'l> {
                 arguments
                     .extend(self.declaration().map(|(key, value)| format!(" --{key} {value}")));
                 let mut command = self.command(ALL[host], &arguments);
+                command.arg("--dir").arg(dir);
+                if let Some(disk) = self.disks.get(&server) {
+                    command = disk.command(&command);
+                }
                 let log = self.dir.path(&format!("{server}.log"));
-                let process = Process::spawn_logged(command.current_dir(dir), &log)?;
+                let process = Process::spawn_logged(&mut command, &log)?;
                 self.processes.insert(server, process);
             }
         }
@@ -138,6 +168,12 @@ impl<'l> Hosts<'l> {
 
     fn wipe(&self, server: usize) -> Result<()> {
         Ok(fs::remove_dir_all(self.dir.file(&server.to_string()))?)
+    }
+
+    /// How often a replica has become a primary.
+    pub(super) fn count_promotions(&self) -> usize {
+        let logs = self.processes.values().map(Process::log);
+        logs.map(|log| log.matches("MASTER MODE enabled").count()).sum()
     }
 
     /// The end of each server's log.
@@ -222,6 +258,20 @@ impl Hosts<'_> {
 
     pub(super) fn proxy(&self) -> Result<Connection> {
         self.connect(1, PROXY_PORT)
+    }
+
+    pub(super) fn proxy_address(&self, host: usize) -> Address {
+        Address(SocketAddr::from((self.addresses[host], PROXY_PORT)))
+    }
+
+    /// How many primaries each host has.
+    pub(super) fn count_primaries(&self) -> Result<[usize; COUNT]> {
+        let mut counts = [0; COUNT];
+        for server in self.processes.keys() {
+            let role = self.connect(*server, PORT)?.info("role")?;
+            counts[server % COUNT] += usize::from(role == "master");
+        }
+        Ok(counts)
     }
 
     /// Returns once it writes.
