@@ -15,8 +15,9 @@ impl Node {
     pub(super) fn enter_generations(&mut self, now: Now, out: &mut Out) {
         for mut request in self.lossless.take_requests(|goal| matches!(goal, Goal::Generation(_))) {
             let Goal::Generation(order) = &request.goal else { continue };
-            // The tool was interrupted. Its next run plans for the state that it finds.
-            if request.conn.is_none() {
+            // The tool was interrupted, and its next run plans for the state that it finds. Once
+            // nodes are being given up, however, the shard must not keep them as its witnesses.
+            if request.conn.is_none() && order.given_up.is_empty() {
                 continue;
             }
             if let Err(why) = self.lossless.check_order(order) {
