@@ -60,11 +60,17 @@ pub struct Presence {
     pub(crate) position: Position,
     /// Its copy comes from files that may be a snapshot, so it asks for the others' presence.
     pub(crate) is_unconfirmed: bool,
+    /// It is a primary with a slow network, and asks to be replaced.
+    pub(crate) wants_successor: bool,
 }
+
+/// Ends the text of a presence that wants a successor.
+const WANTS_SUCCESSOR: &str = "/replace";
 
 impl Presence {
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let parts: Vec<&str> = text.split('/').take(8).collect();
+        let request = text.strip_suffix(WANTS_SUCCESSOR);
+        let parts: Vec<&str> = request.unwrap_or(text).split('/').take(8).collect();
         let [name, process, copy, state, term, offset, unconfirmed] = parts[..] else {
             return None;
         };
@@ -77,6 +83,7 @@ impl Presence {
             state: COPY_STATES.iter().find(|(_, word)| *word == state)?.0,
             position: Position { term: term.parse().ok()?, offset: offset.parse().ok()? },
             is_unconfirmed: unconfirmed == "1",
+            wants_successor: request.is_some(),
         })
     }
 
@@ -91,7 +98,8 @@ impl fmt::Display for Presence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Presence { name, process, copy, position: Position { term, offset }, .. } = self;
         let (state, unconfirmed) = (COPY_STATES[self.state as usize].1, self.is_unconfirmed);
-        write!(f, "{name}/{process:x}/{copy}/{state}/{term}/{offset}/{}", u8::from(unconfirmed))
+        write!(f, "{name}/{process:x}/{copy}/{state}/{term}/{offset}/{}", u8::from(unconfirmed))?;
+        f.write_str(if self.wants_successor { WANTS_SUCCESSOR } else { "" })
     }
 }
 
@@ -112,7 +120,8 @@ const TWINS: [(Twin, &str); 3] =
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Attendance {
     pub(crate) twin: Twin,
-    /// The other processes of the shard, if the requester is unconfirmed.
+    /// The other processes of the shard, if the requester is unconfirmed. Otherwise only a
+    /// primary that wants a successor.
     pub(crate) others: Vec<Presence>,
 }
 
@@ -171,7 +180,9 @@ impl Register {
             Twin::Proven
         };
         let all = self.0.iter().map(|entry| &entry.presence);
-        let others = all.filter(|other| presence.is_unconfirmed && other.name != presence.name);
+        let others = all.filter(|other| {
+            (presence.is_unconfirmed || other.wants_successor) && other.name != presence.name
+        });
         Attendance { twin, others: others.cloned().collect() }
     }
 

@@ -462,6 +462,7 @@ impl Protocol {
         self.commit(facts, now);
         let witnesses = self.record.as_ref().and_then(|record| self.views.wait(record, now));
         self.health.observe(facts.disk, witnesses.unwrap_or_default(), self.lease, now);
+        self.read_relayed_request(now);
         let is_linked = matches!(facts.role, Role::Replica { is_linked: true, .. });
         self.watches_lease = matches!(facts.role, Role::Replica { watches_lease: true, .. });
         let is_invited = matches!(facts.role, Role::Replica { is_invited: true, .. });

@@ -35,6 +35,7 @@ impl Protocol {
             state: if is_damaged { CopyState::Unelectable } else { CopyState::Loading },
             position: Position::default(),
             is_unconfirmed: true,
+            wants_successor: false,
         });
         self.update_contacts(now);
     }
@@ -78,6 +79,7 @@ impl Protocol {
             state,
             position: Position { offset: facts.last_write.min(position.offset), ..position },
             is_unconfirmed: self.is_unconfirmed(),
+            wants_successor: self.wants_successor(),
         });
     }
 

@@ -1,7 +1,7 @@
 //! How a sick primary is replaced while it holds its lease.
 //!
-//! The primary only asks, in its replication stream, and goes on serving. An in-sync replica stands
-//! for election if it is [healthier](crate::Rule::Healthier).
+//! The primary only asks, and goes on serving. An in-sync replica stands for election if it is
+//! [healthier](crate::Rule::Healthier).
 
 use super::{Protocol, RANK_DELAY};
 use crate::facts::{Facts, Role};
@@ -9,6 +9,7 @@ use crate::health::Sickness;
 use crate::id::Term;
 use crate::record::Record;
 use crate::rule::Rule;
+use crate::views::Answer;
 use machine::{Instant, Span};
 use std::fmt;
 
@@ -97,6 +98,26 @@ impl Protocol {
         let earlier = self.replacement.pending(now).filter(|old| old.request.term == request.term);
         let first = earlier.map_or(now, |old| old.first);
         self.replacement.received = Some(Received { request, first, last: now });
+    }
+
+    /// Whether this primary also asks through the witnesses. Packet loss can hold up its
+    /// replication stream for seconds, but rarely all its connections at once.
+    pub(super) fn wants_successor(&self) -> bool {
+        self.sickness() == Some(Sickness::NetworkSlow)
+            && self.tenure().is_some_and(|tenure| tenure.replicas_in_sync() > 0)
+    }
+
+    /// Takes a request that a witness has passed on.
+    pub(super) fn read_relayed_request(&mut self, now: Instant) {
+        let Some(record) = &self.record else { return };
+        let answers = self.views.answers().filter(|answer| now.since(answer.asked) <= VALIDITY);
+        let is_requested = answers
+            .flat_map(Answer::others)
+            .any(|other| other.wants_successor && other.copy == record.primary().copy);
+        if is_requested {
+            let request = ReplacementRequest { term: record.term, sickness: Sickness::NetworkSlow };
+            self.on_replacement_request(request, now);
+        }
     }
 
     /// Whether this replica is to replace the record's primary now, as that has requested.
