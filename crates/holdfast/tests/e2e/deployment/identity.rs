@@ -78,6 +78,12 @@ fn a_replica_that_starts_long_after_a_restored_primary_keeps_its_later_writes_in
     restore(&set.servers[primary], &files);
     set.servers[primary].restart();
     set.servers[spare].restart();
+    // It waits a minute for the other copy, which would use up the whole timeout of `expect`.
+    let uptime = || {
+        let info = query(set.servers[primary].port, "INFO server").ok()?;
+        testkit::connection::field(&info, "uptime_in_seconds")?.parse::<u64>().ok()
+    };
+    wait_until("half of that minute has passed", || uptime() >= Some(30));
     expect(set.proxy(primary), "EXISTS early late", ":1");
     set.servers[replica].restart();
     set.settle();

@@ -96,6 +96,8 @@ impl Recovery<'_> {
             }
             self.execute(&current, &proof)?;
             self.include_newcomers(&self.plan(survey()?, nonce)?, &proof)?;
+        } else if !self.options.dry_run && shown.plan.shards.is_empty() {
+            self.await_kept_copies(&shown)?;
         }
         if self.is_json {
             println!("{:#}", json!({"applied": is_applied, "shards": report::json(&shown)}));

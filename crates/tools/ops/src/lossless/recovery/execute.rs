@@ -37,6 +37,20 @@ impl Recovery<'_> {
         possible.try_for_each(|shard| self.finish(situation, shard))
     }
 
+    /// An interrupted run may have sent all its commands, while the kept copy is yet to be elected.
+    pub(super) fn await_kept_copies(&self, situation: &Situation) -> Result<()> {
+        let (connector, deadline) = (&self.access.servers, Instant::now() + self.timeout);
+        for node in &situation.nodes {
+            let has = |name| node.reading().is_some_and(|own| own.info.field(name).is_some());
+            if has("lossless_generation") && !has("lossless_superseded") {
+                server::wait_for(connector, node, deadline, "serving", |status| {
+                    status.is_serving || !status.copies.first().is_some_and(|copy| node.is_at(copy))
+                })?;
+            }
+        }
+        Ok(())
+    }
+
     /// The copies that are not kept are replaced as a consequence.
     pub(super) fn send_commands(&self, situation: &Situation, _proof: &Proof) -> Result<()> {
         Ok(situation.plan.carry_out(|index, words| self.send(&situation.nodes[index], words))?)
