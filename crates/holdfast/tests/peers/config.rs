@@ -1,37 +1,18 @@
 //! Directives, their defaults and CONFIG SET, compared with Redis.
 
 use crate::support::replication::replica_of;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use testkit::client::{Client, items, show};
 use testkit::{Outcome, Program, Server, ServerOptions, TestDir, ports};
 
-/// The directives that only Holdfast has, and `rdb-version-check`, whose default is not Valkey's.
-const OWN: [&str; 23] = [
-    "cluster-busy-timeout",
-    "cluster-fast-failover",
-    "cluster-proxy-port",
-    "deployment-host",
-    "deployment-name",
-    "deployment-paused",
-    "deployment-peers",
-    "deployment-replace-after",
-    "deployment-replicas",
-    "deployment-shards",
-    "deployment-witness-only",
-    "lossless",
-    "lossless-auto-takeover",
-    "lossless-lease",
-    "lossless-witness-password",
-    "lossless-witness-user",
-    "lossless-witnesses",
-    "metrics-port",
-    "proxy-port",
-    "rdb-format",
-    "rdb-version-check",
-    "replica-accept-empty-primary",
-    "standby",
-];
+/// The names and aliases that the configuration reference lists as Holdfast's own directives.
+fn documented_as_own() -> BTreeSet<&'static str> {
+    let page = include_str!("../../../../docs/reference/configuration.md");
+    let section = page.split("\n## ").find(|text| text.starts_with("Holdfast's own")).unwrap();
+    let first_cells = section.lines().filter_map(|row| row.split('|').nth(1));
+    first_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect()
+}
 
 fn all(server: &Server) -> BTreeMap<String, String> {
     let texts: Vec<String> =
@@ -60,7 +41,9 @@ fn names_and_defaults_are_those_of_redis() {
     ours.retain(|name, value| {
         ![&valkey, &redis].iter().any(|settings| settings.get(name) == Some(value))
     });
-    assert_eq!(ours.into_keys().collect::<Vec<_>>(), OWN);
+    // Valkey has this directive too, with another default.
+    assert!(ours.remove("rdb-version-check").is_some());
+    assert_eq!(ours.keys().map(String::as_str).collect::<BTreeSet<_>>(), documented_as_own());
 }
 
 #[test]
