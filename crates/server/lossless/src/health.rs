@@ -13,6 +13,8 @@ const STALLED_DISK: Span = Span::millis(2500);
 /// So many slow waits make a server sick. A wait counts once for each time that it exceeds its
 /// limit, but one hiccup is never enough.
 const SLOW_WAITS: u32 = 4;
+/// The most that one wait counts.
+const SINGLE_WAIT: u32 = SLOW_WAITS - 1;
 /// Slow waits are forgotten once there has been none for this long.
 const MEMORY: Span = Span::secs(10);
 
@@ -25,7 +27,7 @@ pub enum Sickness {
     DiskStalled,
     /// Replies repeatedly wait for its disk.
     DiskSlow,
-    /// It repeatedly waits for a majority of the witnesses.
+    /// It repeatedly waits for each of a majority of the witnesses.
     NetworkSlow,
 }
 
@@ -94,17 +96,33 @@ pub(crate) fn tolerance(lease: Span) -> Span {
 pub(crate) struct Health {
     has_failed_disk: bool,
     disk: Waits,
-    network: Waits,
+    /// In the order of the record.
+    witnesses: Vec<Waits>,
     observed: Instant,
 }
 
 impl Health {
-    /// `witnesses`: how long the server has been waiting for the replies of a majority.
-    pub(crate) fn observe(&mut self, disk: Disk, witnesses: Span, lease: Span, now: Instant) {
+    /// `witnesses`: how long the server has been waiting for the reply of each.
+    pub(crate) fn observe(&mut self, disk: Disk, witnesses: &[Span], lease: Span, now: Instant) {
         let elapsed = now.since(std::mem::replace(&mut self.observed, now));
         self.has_failed_disk = disk.has_failed;
         self.disk.observe(disk.wait, elapsed, SLOW_DISK.max(tolerance(lease)), now);
-        self.network.observe(witnesses, elapsed, tolerance(lease), now);
+        self.witnesses.resize_with(witnesses.len(), Waits::default);
+        for (waits, wait) in self.witnesses.iter_mut().zip(witnesses) {
+            waits.observe(*wait, elapsed, tolerance(lease), now);
+        }
+    }
+
+    /// One bad host or link affects only one witness. If most are slow, this server is to blame,
+    /// also if packet loss does not delay them at the same time.
+    fn are_most_witnesses(&self, is_slow: impl Fn(&Waits) -> bool) -> bool {
+        2 * self.witnesses.iter().filter(|waits| is_slow(waits)).count() > self.witnesses.len()
+    }
+
+    /// Packet loss can hold up one connection for seconds, which is only a single wait.
+    fn has_slow_network(&self) -> bool {
+        self.are_most_witnesses(|waits| waits.count >= SINGLE_WAIT)
+            && self.witnesses.iter().any(|waits| waits.count >= SLOW_WAITS)
     }
 
     pub(crate) fn sickness(&self) -> Option<Sickness> {
@@ -112,7 +130,7 @@ impl Health {
             (self.has_failed_disk, Sickness::DiskFailed),
             (self.disk.weight > 0 && self.disk.current > STALLED_DISK, Sickness::DiskStalled),
             (self.disk.count >= SLOW_WAITS, Sickness::DiskSlow),
-            (self.network.count >= SLOW_WAITS, Sickness::NetworkSlow),
+            (self.has_slow_network(), Sickness::NetworkSlow),
         ];
         findings.into_iter().find_map(|(applies, sickness)| applies.then_some(sickness))
     }
@@ -122,18 +140,22 @@ impl Health {
         if primary.is_disk_down() {
             !self.sickness().is_some_and(Sickness::is_disk_down)
         } else {
-            !self.has_failed_disk && self.disk.count == 0 && self.network.count == 0
+            let has_waited = self.are_most_witnesses(|waits| waits.count > 0);
+            !self.has_failed_disk && self.disk.count == 0 && !has_waited
         }
     }
 
     /// Whether the network has just been slow, so that a late replica may not be to blame.
     pub(crate) fn doubts_network(&self, now: Instant) -> bool {
-        self.network.count > 0 && now.since(self.network.last_slow) < Span::secs(1)
+        self.are_most_witnesses(|waits| {
+            waits.count > 0 && now.since(waits.last_slow) < Span::secs(1)
+        })
     }
 
     /// Whether a wait is in progress that may turn out to be slow.
     pub(crate) fn is_waiting(&self) -> bool {
-        self.disk.is_suspect || self.network.is_suspect
+        let may_count = |waits: &Waits| waits.is_suspect && waits.weight < SINGLE_WAIT;
+        self.disk.is_suspect || self.witnesses.iter().any(may_count)
     }
 }
 
@@ -156,7 +178,7 @@ impl Waits {
     fn observe(&mut self, wait: Span, elapsed: Span, limit: Span, now: Instant) {
         let goes_on = self.is_suspect && wait.0 >= self.current.0 + elapsed.0;
         let weight =
-            if goes_on { (wait.0 / limit.0).min(u64::from(SLOW_WAITS - 1)) as u32 } else { 0 };
+            if goes_on { (wait.0 / limit.0).min(u64::from(SINGLE_WAIT)) as u32 } else { 0 };
         if weight > 0 {
             self.count = self.count.saturating_add(weight.saturating_sub(self.weight));
             self.last_slow = now;
@@ -180,7 +202,7 @@ mod tests {
         for duration in operations {
             for wait in (interval..=*duration).step_by(interval as usize) {
                 let disk = Disk { has_failed: false, wait: Span::millis(wait) };
-                health.observe(disk, Span(0), LEASE, health.observed + Span::millis(interval));
+                health.observe(disk, &[], LEASE, health.observed + Span::millis(interval));
             }
         }
         health
@@ -201,6 +223,23 @@ mod tests {
         for (quick, sickness) in [(450, Some(Sickness::DiskSlow)), (550, None)] {
             let operations = [vec![500; 4], vec![20; quick]].concat();
             assert_eq!(after(&operations, 20).sickness(), sickness);
+        }
+    }
+
+    #[test]
+    fn the_network_is_slow_only_if_most_witnesses_are_although_not_at_once() {
+        for (slow, sickness) in
+            [([1; 8], None), ([1, 2, 1, 2, 1, 2, 1, 2], Some(Sickness::NetworkSlow))]
+        {
+            let mut health = Health::default();
+            for (witness, wait) in
+                slow.into_iter().flat_map(|slow| (1..=10).map(move |step| (slow, 20 * step)))
+            {
+                let mut waits = [Span(0); 3];
+                waits[witness] = Span::millis(wait);
+                health.observe(Disk::default(), &waits, LEASE, health.observed + Span::millis(20));
+            }
+            assert_eq!(health.sickness(), sickness);
         }
     }
 

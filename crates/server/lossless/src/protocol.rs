@@ -460,8 +460,8 @@ impl Protocol {
             return Some(Event::Superseded(cause));
         }
         self.commit(facts, now);
-        let witnesses = self.record.as_ref().and_then(|record| self.views.wait(record, now));
-        self.health.observe(facts.disk, witnesses.unwrap_or_default(), self.lease, now);
+        let witnesses = self.record.as_ref().map(|record| self.views.waits(record, now));
+        self.health.observe(facts.disk, &witnesses.unwrap_or_default(), self.lease, now);
         self.read_relayed_request(now);
         let is_linked = matches!(facts.role, Role::Replica { is_linked: true, .. });
         self.watches_lease = matches!(facts.role, Role::Replica { watches_lease: true, .. });

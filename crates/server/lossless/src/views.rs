@@ -211,18 +211,16 @@ impl Views {
         record.witness_sets.iter().map(of_majority).min()?
     }
 
-    /// How long this server has been waiting for the replies of a majority of the witnesses. `None`
-    /// if no majority is connected.
-    pub(crate) fn wait(&self, record: &Record, now: Instant) -> Option<Span> {
+    /// How long this server has been waiting for the reply of each witness. One that is not
+    /// connected cannot make up for a slow one, so it counts as the slowest.
+    pub(crate) fn waits(&self, record: &Record, now: Instant) -> Vec<Span> {
         let wait = |(_, view): (_, &View)| {
             let asked = view.asked.filter(|_| view.pending.is_some());
             asked.map_or(Span(0), |asked| now.since(asked))
         };
-        let witnesses = record.witnesses();
-        let mut waits: Vec<Span> =
-            witnesses.iter().filter_map(|witness| self.find(witness.id).map(wait).min()).collect();
-        waits.sort_unstable();
-        waits.get(witnesses.len() / 2).copied()
+        let waits = record.witnesses().iter().map(|witness| self.find(witness.id).map(wait).min());
+        let longest = waits.clone().flatten().max().unwrap_or_default();
+        waits.map(|wait| wait.unwrap_or(longest)).collect()
     }
 
     /// Makes these addresses the contacts.
