@@ -258,8 +258,10 @@ impl Cluster {
                 linked,
                 loading,
                 lossless,
+                is_last_choice,
                 witnessed_until,
             } => {
+                self.data.is_last_choice = is_last_choice;
                 self.data.record_report(now, offset, data_age_ms);
                 (self.data.lossless, self.data.witnessed_until) = (lossless, witnessed_until);
                 self.state_reported(now, linked, loading, out);

@@ -24,6 +24,8 @@ pub(crate) struct ReplicationState {
     /// Whether this replica is still loading and cannot serve.
     pub(crate) loading: bool,
     pub(crate) lossless: Lossless,
+    /// Whether this in-sync replica is sick or short of memory.
+    pub(crate) is_last_choice: bool,
     /// When a lossless primary's lease from the witnesses ends.
     pub(crate) witnessed_until: Instant,
 }

@@ -158,6 +158,8 @@ pub enum ToCluster {
         loading: bool,
         /// The node's standing in lossless mode.
         lossless: Lossless,
+        /// It is sick or short of memory, so an in-sync sibling should replace the primary.
+        is_last_choice: bool,
         /// When its lease from the witnesses ends or has ended.
         witnessed_until: Instant,
     },

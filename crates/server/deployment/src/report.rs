@@ -124,7 +124,7 @@ report! {
     sickness: Option<Sickness>,
 
     // Memory and files.
-    /// `maxmemory`.
+    /// `maxmemory`, or the memory of its host if the data exceeds that.
     max_memory: u64,
     /// The bytes that count against that limit.
     used_memory: u64,

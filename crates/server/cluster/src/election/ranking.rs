@@ -50,7 +50,9 @@ impl Candidacy<'_> {
     }
 
     pub(super) fn rank(&self) -> u64 {
-        self.better_siblings().count() as u64
+        // Its siblings do not know this, so it has to stand after the last of their ranks.
+        let penalty = if self.data.is_last_choice { 2 * self.siblings().count() } else { 0 };
+        (self.better_siblings().count() + penalty) as u64
     }
 
     /// How many siblings have the same offset and a lower node ID, and do not count in the rank.

@@ -106,6 +106,7 @@ impl Stub {
         let age = seen.endless.unwrap_or(now.mono.since(self.linked_at).as_millis());
         let (linked, loading, data_age_ms) = (seen.link == Link::Up, false, Some(age));
         let state = ToCluster::State {
+            is_last_choice: false,
             offset,
             linked,
             data_age_ms,

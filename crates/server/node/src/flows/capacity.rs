@@ -12,13 +12,32 @@ use replication::{Replica, ReplicaState};
 /// for new writes.
 const SLACK_DIVISOR: u64 = 16;
 
+fn is_far_above(used: u64, limit: u64) -> bool {
+    used > limit.saturating_add(limit / SLACK_DIVISOR)
+}
+
 impl Node {
     /// This server's memory as of the last measurement.
     pub(crate) fn memory_use(&self) -> MemoryUse {
         MemoryUse { used: self.memory.counted(), limit: self.config.memory.limit }
     }
 
-    /// Measures that, if any limit is set. Called from cron.
+    /// The limit that this server reports to others: `maxmemory`, or the memory of its host or
+    /// cgroup once the data exceeds that, so that the server swaps.
+    pub(crate) fn reported_memory_limit(&self) -> u64 {
+        let MemoryUse { used, limit } = self.memory_use();
+        let available = self.metrics.capacity.usable();
+        let is_swapping = available != 0 && used > available;
+        if is_swapping && (limit == 0 || available < limit) { available } else { limit }
+    }
+
+    /// Whether this server has far more data than it has memory for.
+    pub(crate) fn is_short_of_memory(&self) -> bool {
+        let limit = self.reported_memory_limit();
+        limit != 0 && is_far_above(self.memory.counted(), limit)
+    }
+
+    /// Measures the memory, if any limit is set. Called from cron.
     pub(crate) fn check_capacity(&mut self, out: &mut Out) {
         let is_replica_limited =
             self.replica_links.replicas().iter().any(|(_, replica)| replica.max_memory != 0);
@@ -43,7 +62,7 @@ impl Node {
         }
         self.count_memory(out);
         let MemoryUse { used, limit } = self.memory_use();
-        if used > limit.saturating_add(limit / SLACK_DIVISOR) {
+        if is_far_above(used, limit) {
             self.memory.set_raised_limit(used + used / SLACK_DIVISOR);
             out.log(
                 Level::Warning,

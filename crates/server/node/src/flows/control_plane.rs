@@ -314,6 +314,7 @@ impl Node {
     /// The same, but an unchanged state does not wake the control plane.
     pub(crate) fn refresh_replication_state(&mut self, now: Now, out: &mut Out) {
         let data_age_ms = self.data_age(now);
+        let is_unfit = self.lossless.protocol().sickness().is_some() || self.is_short_of_memory();
         let Some(clustering) = &mut self.clustering else { return };
         if self.files.is_loading() || self.recovery.is_copying() {
             return clustering.send_state(ToCluster::Loading, out);
@@ -330,6 +331,7 @@ impl Node {
             data_age_ms,
             loading: replica && (!self.stream.can_partial_resync() || aside),
             lossless,
+            is_last_choice: is_unfit && lossless == Lossless::InSync,
             witnessed_until: self.lossless.protocol().lease_until().unwrap_or_default(),
         };
         clustering.send_state(state, out);

@@ -62,7 +62,7 @@ impl Node {
             applied,
             fsynced: self.files.aof().fsynced_offset().map(|synced| synced.min(applied)),
             copy: self.lossless.is_enrolled().then(|| self.lossless.copy_report()),
-            max_memory: self.config.memory.limit,
+            max_memory: self.reported_memory_limit(),
         }
     }
 

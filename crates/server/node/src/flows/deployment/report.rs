@@ -52,7 +52,7 @@ impl Node {
             replication_ids: replication_ids.map(|id| id.to_string()).collect(),
             offset: self.stream.confirmed(),
             sickness: self.lossless.protocol().sickness(),
-            max_memory: config.memory.limit,
+            max_memory: self.reported_memory_limit(),
             used_memory: self.memory.counted(),
             has_evicted: self.memory.evicted_keys() > 0,
             has_raised_limit: self.memory.raised_limit() != 0,
