@@ -51,6 +51,8 @@ impl Node {
             self.clustering.is_some() && topology.is_none_or(|topology| topology.size == 0);
         let is_down = topology.is_some_and(|topology| !topology.ok) || self.is_unleased(now);
         let is_spare = self.requirement() == Requirement::Placement;
+        // A lossless primary keeps its role with a failed disk only if no copy is healthier.
+        let is_unsaved = topology.is_some_and(|topology| topology.is_unsaved);
         let reasons = [
             (!self.listeners.is_listening(), "starting"),
             (self.shutdown.is_in_progress(), "shutting down"),
@@ -66,7 +68,7 @@ impl Node {
             (self.role.is_replicating() && !link.is_up() && !may_serve_stale, "primary link down"),
             (is_alone, "not in a cluster"),
             (is_down, "cluster down"),
-            (topology.is_some_and(|topology| topology.is_unsaved), "cannot save nodes.conf"),
+            (is_unsaved && !self.lossless.is_serving(), "cannot save nodes.conf"),
             (self.awaits_place(), "not in its place in the deployment"),
             (self.lossless.has_timed_out() && !is_spare, "no lossless lease"),
             (self.scripting.is_slow(), "busy script"),
