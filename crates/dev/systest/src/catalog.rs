@@ -64,6 +64,8 @@ const LONG_RUNS: &[Row] = &[
         "downtime of lossless shards with default timeouts (needs root, 45 min)"),
     ("failover/sick-hosts", 1, deployments::sick_hosts::run,
         "pauses of writes while one host has a bad disk or link (needs root, 20 min)"),
+    ("failover/saturation", 1, deployments::saturation::run,
+        "saturating load with snapshots and full syncs causes no failover (needs root, 1 h)"),
     ("failover/sentinel", 20, sentinels::run,
         "downtime and lost writes under Sentinels, compared with Redis (17 min)"),
     ("failover/sentinel-layouts", 3, layouts::run,

@@ -45,7 +45,7 @@ pub(crate) struct Options {
     /// upgrade/rolling: a built `holdfast` of a release, instead of building the releases from Git
     #[arg(long, value_name = "PATH")]
     pub(crate) release: Option<PathBuf>,
-    /// simulation/new-seeds: the duration of the run
+    /// simulation/new-seeds, failover/saturation: the duration of the run
     #[arg(long, default_value_t = 1.0)]
     pub(crate) hours: f64,
 }

@@ -4,6 +4,7 @@
 //! A replica set and a cluster run concurrently, each with half of the rounds.
 
 mod hosts;
+pub(crate) mod saturation;
 pub(crate) mod sick_hosts;
 
 use super::Options;

@@ -166,7 +166,7 @@ impl<'l> Hosts<'l> {
         (host..self.peers).step_by(COUNT).try_for_each(|server| self.wipe(server))
     }
 
-    fn wipe(&self, server: usize) -> Result<()> {
+    pub(super) fn wipe(&self, server: usize) -> Result<()> {
         Ok(fs::remove_dir_all(self.dir.file(&server.to_string()))?)
     }
 
@@ -254,6 +254,10 @@ impl Hosts<'_> {
         let mut connection = Connection::with_timeout(Duration::from_secs(10), address)?;
         connection.query(&format!("AUTH {PASSWORD}"))?;
         Ok(connection)
+    }
+
+    pub(super) fn client(&self, server: usize) -> Result<Connection> {
+        self.connect(server, PORT)
     }
 
     pub(super) fn proxy(&self) -> Result<Connection> {
