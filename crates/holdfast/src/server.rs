@@ -22,7 +22,7 @@ use driver::affinity::{self, Group};
 use driver::{Driver, LogSink, LogStyle, Mailboxes, Options, RedisLog, SPARE_FILES, TlsContext};
 use machine::Level;
 use node::config::{self, Config, CpuLists};
-use node::{Node, Setup};
+use node::{FreshStart, Node, Setup};
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 use std::process::ExitCode;
@@ -232,6 +232,9 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     check(&config).map_err(String::from).inspect_err(warn)?;
     let (tls, certificates) = tls::load(&config).inspect_err(warn)?;
     let mut data = DataFiles::hold(&mut config, &mut log()?).inspect_err(warn)?;
+    if let Some(status) = set_damaged_state_aside(&config, &tls, log()?)? {
+        return Ok(status);
+    }
     declaration::check(&config).map_err(|conflict| conflict.to_string()).inspect_err(warn)?;
     let startup_file = declaration::startup_file(&config);
     let _pid_file = PidFile::write(&config).inspect_err(warn);
@@ -277,6 +280,22 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     }
     driver::shutdown_sockets();
     Ok(status)
+}
+
+/// Runs a [`FreshStart`] if the files need one. Returns the exit status if the process has to end.
+fn set_damaged_state_aside(
+    config: &Config,
+    tls: &TlsContext,
+    log: LogSink,
+) -> std::io::Result<Option<i32>> {
+    let Some(machine) = FreshStart::if_needed(config, |path| std::fs::read(path).ok()) else {
+        return Ok(None);
+    };
+    let tls = tls.clone();
+    let options =
+        Options { log, tls, signals: true, measures_process: false, ..Options::default() };
+    let status = Driver::new(machine, options)?.run()?;
+    Ok((status != FreshStart::DONE).then_some(status))
 }
 
 /// The options of the node's driver that do not depend on the node.

@@ -126,6 +126,11 @@ impl Disk {
             FileOp::Remove { path } => {
                 self.names.take(&path).ok_or_else(|| error(FileErrorKind::NotFound))?;
             }
+            FileOp::List { path } => {
+                let paths = self.names.within(&path).into_iter();
+                let names = paths.map(|file| file[path.len() + 1..].to_owned());
+                return Ok(FileOutput::Names(names.collect()));
+            }
             FileOp::Stat { path } if path == "." => {
                 return Ok(FileOutput::Metadata { len: 0, modified_ns: 0, identity: self.copies });
             }
@@ -310,6 +315,11 @@ impl Disk {
     pub(crate) fn remove(&mut self, path: &str) {
         self.names.take(path);
         self.names.sync(path);
+    }
+
+    /// The paths of the files in a directory.
+    pub(crate) fn files_in(&self, directory: &str) -> Vec<String> {
+        self.names.within(directory)
     }
 
     /// Removes the files of a directory durably.

@@ -334,6 +334,16 @@ impl World {
         assert!(done.is_ok(), "the disk takes no file");
     }
 
+    /// The paths of the files in a directory of a host. The working directory is "".
+    pub fn files_in(&self, host: HostId, directory: &str) -> Vec<String> {
+        self.core.hosts[host.0].disk.files_in(directory)
+    }
+
+    /// Sets the memory that a machine finds on its host. 0 means that it is not known.
+    pub fn set_memory(&mut self, machine: Address, bytes: u64) {
+        self.processes[machine.0 as usize].metrics.capacity.host = bytes;
+    }
+
     /// Gives a host whose processes are down a snapshot of another host's disk.
     pub fn copy_disk(&mut self, from: HostId, to: HostId) {
         self.core.record(Some(to), "the disk is replaced with a snapshot".into());

@@ -36,7 +36,7 @@ pub(super) enum Conflict {
 pub(super) fn check(config: &Config) -> Result<(), Conflict> {
     // The node reads the file too, and exits with the cause if it cannot.
     let Ok(bytes) = fs::read(StateFile::file_name(config.main_port())) else { return Ok(()) };
-    let Ok(state) = State::parse(&String::from_utf8_lossy(&bytes)) else { return Ok(()) };
+    let Ok(state) = State::parse(bytes) else { return Ok(()) };
     let Some(membership) = &state.membership else { return Ok(()) };
     let name = membership.name.clone();
     let has_nodes_file = stamp(&config.cluster.config_file).is_some_and(|file| file.len > 0);

@@ -57,7 +57,7 @@ fn an_aof_in_use_by_a_server_is_not_truncated() {
 
 #[test]
 fn a_truncation_deletes_the_lossless_copy_id() {
-    const STATE: &str = "record 1 2\ncopy 00ff synced\nforgotten 3\n";
+    const STATE: &str = "#+ checksum 1\nrecord 1 2\ncopy 00ff synced\nforgotten 3\n";
     let broken = [commands(&["SET a b", "#TS:2", "SET a c"]), b"*1\r\n$4\r\nPI".to_vec()].concat();
     for (args, answer, is_truncated) in [
         (&["--fix"][..], "y\n", true),

@@ -226,6 +226,11 @@ pub enum FileOp {
         /// Path.
         path: String,
     },
+    /// Asks for the [`FileOutput::Names`](crate::FileOutput) in a directory.
+    List {
+        /// The directory.
+        path: String,
+    },
     /// Creates a directory if it does not exist.
     CreateDir {
         /// Path.
@@ -477,6 +482,7 @@ impl fmt::Debug for FileOp {
             FileOp::Remove { path } => write!(f, "remove {path:?}"),
             FileOp::CreateDir { path } => write!(f, "create directory {path:?}"),
             FileOp::Stat { path } => write!(f, "stat {path:?}"),
+            FileOp::List { path } => write!(f, "list {path:?}"),
             FileOp::ChangeDir { path } => write!(f, "change to directory {path:?}"),
             FileOp::Copy { from, to } => write!(f, "copy {from:?} to {to:?}"),
             FileOp::Link { from, to } => write!(f, "link {from:?} to {to:?}"),

@@ -100,6 +100,8 @@ pub enum FileOutput {
     },
     /// What was read.
     Bytes(Vec<u8>),
+    /// The names in a directory, sorted.
+    Names(Vec<String>),
     /// What identifies a version of a file.
     Metadata {
         /// Length in bytes.

@@ -155,6 +155,14 @@ impl Worker {
                 sync_parent_dir(&to)?;
             }
             FileOp::Remove { path } => fs::remove_file(self.dir.join(path))?,
+            FileOp::List { path } => {
+                let mut names = Vec::new();
+                for entry in fs::read_dir(self.dir.join(path))? {
+                    names.push(entry?.file_name().to_string_lossy().into_owned());
+                }
+                names.sort();
+                return Ok(FileOutput::Names(names));
+            }
             FileOp::Stat { path } => {
                 let metadata = fs::metadata(self.dir.join(path))?;
                 let modified = metadata.modified()?.duration_since(std::time::UNIX_EPOCH);

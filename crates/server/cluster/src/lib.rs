@@ -49,4 +49,5 @@ pub use cluster::Cluster;
 pub use config::{Announce, Config, Setup, Transport};
 pub use rule::{Mark, Rule};
 pub use storage::FILES;
+pub use storage::nodes_conf::check_nodes_conf;
 pub use topology::{NodeId, NodeView, Topology};

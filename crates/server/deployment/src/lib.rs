@@ -11,6 +11,7 @@
 //! | `rule` | the names of the rules by which the plan loses no data |
 //! | `vote` | who manages while no shard is serving |
 //! | `manager` | when to poll, plan and repeat |
+//! | `service_watch` | whether the deployment can do without a server that has damaged files |
 //!
 //! Failover does not depend on this crate.
 #![forbid(unsafe_code)]
@@ -24,6 +25,7 @@ mod peers;
 mod plan;
 mod report;
 mod rule;
+mod service_watch;
 mod vote;
 
 pub use declaration::{Declaration, Shape, check_name, parse_peers};
@@ -32,3 +34,4 @@ pub use observation::ClusterNode;
 pub use order::{ORDER_LIFETIME, Order};
 pub use planner::Slots;
 pub use report::Report;
+pub use service_watch::ServiceWatch;

@@ -82,5 +82,28 @@ fn the_first_witness_file_is_read() {
         assert_eq!((reply.witness, reply.promised.number), (WitnessId(5), 4));
         assert_eq!(reply.record.unwrap().to_string(), RECORD);
     }
-    assert_eq!(Witness::parse("", Instant(0)).unwrap_err(), "it has no 'id' line");
+    assert_eq!(Witness::parse("# Witness", Instant(0)).unwrap_err(), "it has no 'id' line");
+}
+
+/// As the commit "Detect damaged state files, and start again without them" writes it.
+#[test]
+fn a_checksum_reveals_any_truncation_or_changed_word() {
+    let body = format!(
+        "# Witness state for lossless mode. Never edit it or restore it from a backup.\n\
+         id 0000000000000005\nshard 00000000000000aa 4.1 {RECORD}\nshard 00000000000000bb 2.1\n"
+    );
+    let text = format!("#+ checksum 43fc52a6\n{body}");
+    assert_eq!(crate::entries::with_checksum(&body), text);
+    let parse = |text: &str| Witness::parse(text, Instant(0)).map(|witness| witness.to_string());
+    for variant in variants(&text) {
+        assert_eq!(parse(&variant).as_ref(), Ok(&body));
+    }
+    assert_eq!(parse(&text.replace("4.1", "3.1")).unwrap_err(), "its checksum is wrong");
+    let state = crate::entries::with_checksum(&format!("record {RECORD}\ncopy 1 durable\n"));
+    for text in [text, state] {
+        for len in 0..text.trim_end().len() {
+            let start = &text[..len];
+            assert!(parse(start).is_err() && State::parse(start).is_err(), "{start}");
+        }
+    }
 }

@@ -19,6 +19,7 @@ mod address;
 mod capacity;
 mod data_term;
 mod election;
+mod entries;
 mod facts;
 #[cfg(test)]
 mod fixtures;

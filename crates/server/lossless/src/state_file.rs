@@ -1,9 +1,10 @@
 //! `lossless-PORT.conf`: a server's newest record and its stored copy ID.
 
+use crate::entries::{self, LATER};
 use crate::id::{CopyId, DeploymentId, ShardId};
 use crate::local_copy::StoredCopy;
 use crate::record::Record;
-use crate::text_file::{LATER, Submit, TextFile, lines};
+use crate::text_file::{Submit, TextFile};
 use authority::mode::Supersession;
 use machine::{FileError, FileId, FileOutput, Instant, Out, Ticket};
 use std::fmt;
@@ -126,8 +127,7 @@ impl StateFile {
         out: &mut Out,
     ) -> Option<Result<(), String>> {
         let content = self.file.done(ticket, result, now, out)?;
-        let state =
-            content.and_then(|text| text.map_or(Ok(State::default()), |text| State::parse(&text)));
+        let state = content.and_then(|bytes| bytes.map_or(Ok(State::default()), State::parse));
         Some(state.map(|state| self.state = state))
     }
 }
@@ -137,10 +137,10 @@ impl State {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(content: impl AsRef<[u8]>) -> Result<Self, String> {
         let mut state = State::default();
-        for (number, keyword, rest) in lines(text) {
-            state.parse_line(&keyword, rest).ok_or_else(|| format!("line {number} is invalid"))?;
+        for entry in entries::read(content.as_ref())? {
+            state.parse_line(&entry.keyword, &entry.rest).ok_or_else(|| entry.invalid())?;
         }
         Ok(state)
     }

@@ -1,5 +1,6 @@
 //! A small text file that is read once and then replaced durably whenever its content changes.
 
+use crate::entries::with_checksum;
 use machine::{
     FileError, FileErrorKind, FileId, FileOp, FileOutput, Instant, Level, OpenMode, Out, Span,
     Ticket,
@@ -30,10 +31,11 @@ enum Operation {
     Open(FileId),
     Read(FileId),
     Write(u64),
+    Rename,
 }
 
 /// The result of reading: the content, `None` if there is no file, or why it cannot be read.
-pub(crate) type Content = Result<Option<String>, String>;
+pub(crate) type Content = Result<Option<Vec<u8>>, String>;
 
 impl TextFile {
     /// Starts reading the file.
@@ -77,9 +79,16 @@ impl TextFile {
     ) {
         let is_paused = self.failure.as_ref().is_some_and(|(_, retry)| now < *retry);
         if revision > self.saved && self.pending.is_none() && !is_paused {
-            let op = FileOp::Replace { path: self.path.clone(), data: content.to_string().into() };
+            let data = with_checksum(&content.to_string()).into();
+            let op = FileOp::Replace { path: self.path.clone(), data };
             self.pending = Some(((self.submit)(op, out), Operation::Write(revision)));
         }
+    }
+
+    /// Renames the file that has been read. Reading then ends again, as if there were no file.
+    pub(crate) fn rename(&mut self, to: String, out: &mut Out) {
+        let ticket = (self.submit)(FileOp::Rename { from: self.path.clone(), to }, out);
+        self.pending = Some((ticket, Operation::Rename));
     }
 
     /// Handles a completed file operation. Returns the content when reading ends.
@@ -99,13 +108,14 @@ impl TextFile {
             (Operation::Open(_), Err(error)) if error.kind == FileErrorKind::NotFound => {
                 return Some(Ok(None));
             }
-            (Operation::Open(_), Err(error)) => return Some(Err(error.to_string())),
+            (Operation::Rename, Ok(_)) => return Some(Ok(None)),
+            (Operation::Open(_) | Operation::Rename, Err(error)) => {
+                return Some(Err(error.to_string()));
+            }
             (Operation::Open(file) | Operation::Read(file), _) => {
                 (self.submit)(FileOp::Close { file }, out);
                 return Some(match result {
-                    Ok(FileOutput::Bytes(bytes)) => String::from_utf8(bytes.clone())
-                        .map(Some)
-                        .map_err(|_| "it is not UTF-8 text".into()),
+                    Ok(FileOutput::Bytes(bytes)) => Ok(Some(bytes.clone())),
                     Ok(_) => Err("it is too large".into()),
                     Err(error) => Err(error.to_string()),
                 });
@@ -121,18 +131,4 @@ impl TextFile {
         }
         None
     }
-}
-
-/// Begins a line that release 0.3 would reject for its keyword, and so takes for a comment.
-pub(crate) const LATER: &str = "#+ ";
-
-/// The number, lower-case keyword and rest of each line that is neither empty nor a comment.
-pub(crate) fn lines(text: &str) -> impl Iterator<Item = (usize, String, &str)> {
-    let lines = text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'));
-    let lines = lines.map(|line| line.trim().trim_start_matches(LATER).trim_start());
-    let numbered = (1..).zip(lines);
-    numbered.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(|(number, line)| {
-        let (keyword, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
-        (number, keyword.to_ascii_lowercase(), rest.trim_start())
-    })
 }

@@ -1,11 +1,11 @@
 //! A witness's state: per shard, the highest promised term, the newest record and the leases.
 
+use crate::entries;
 use crate::id::{ShardId, Term, WitnessId};
 use crate::message::{ANY_NAME, LEASE, Reply, Request};
 use crate::presence::{Attendance, Presence, Register};
 use crate::record::Record;
 use crate::rule::Rule;
-use crate::text_file::lines;
 use machine::{ConnId, Instant};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -56,14 +56,14 @@ impl Witness {
     ///
     /// # Errors
     /// What is wrong with the file.
-    pub fn parse(text: &str, now: Instant) -> Result<Self, String> {
+    pub fn parse(content: impl AsRef<[u8]>, now: Instant) -> Result<Self, String> {
         let (mut id, mut shards) = (None, BTreeMap::new());
-        for (number, keyword, rest) in lines(text) {
-            let invalid = || format!("line {number} is invalid");
-            match keyword.as_str() {
-                "id" => id = Some(WitnessId::parse(rest).ok_or_else(invalid)?),
+        for (number, entry) in (1..).zip(entries::read(content.as_ref())?) {
+            let invalid = || entry.invalid();
+            match entry.keyword.as_str() {
+                "id" => id = Some(WitnessId::parse(&entry.rest).ok_or_else(invalid)?),
                 "shard" => {
-                    let (id, shard) = parse_shard(rest, now).ok_or_else(invalid)?;
+                    let (id, shard) = parse_shard(&entry.rest, now).ok_or_else(invalid)?;
                     shards.insert(id, Shard { recency: (0, number), ..shard });
                 }
                 _ => return Err(invalid()),

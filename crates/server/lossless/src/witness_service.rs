@@ -8,7 +8,9 @@ use crate::presence::Presence;
 use crate::record::Record;
 use crate::text_file::{Content, Submit, TextFile};
 use crate::witness::{MAX_SHARDS, Witness};
-use machine::{CloseReason, ConnId, FileError, FileId, FileOutput, Instant, Level, Out, Ticket};
+use machine::{
+    CloseReason, ConnId, FileError, FileId, FileOutput, Instant, Level, Now, Out, Ticket,
+};
 
 /// Whether the arguments of a command named REPLCONF are a request to a witness.
 pub fn is_witness_request(args: &[&[u8]]) -> bool {
@@ -111,15 +113,15 @@ impl WitnessService {
         &mut self,
         ticket: Ticket,
         result: &Result<FileOutput, FileError>,
-        now: Instant,
+        now: Now,
         out: &mut Out,
     ) -> Vec<(ConnId, String)> {
         if let Some(content) =
-            self.file.as_mut().and_then(|file| file.done(ticket, result, now, out))
+            self.file.as_mut().and_then(|file| file.done(ticket, result, now.mono, out))
         {
             self.load(content, now, out);
         }
-        self.take_replies(now, out)
+        self.take_replies(now.mono, out)
     }
 
     /// Handles the end of any client connection.
@@ -131,30 +133,45 @@ impl WitnessService {
         }
     }
 
-    fn load(&mut self, content: Content, now: Instant, out: &mut Out) {
-        let parse = |text: Option<String>| match text {
-            Some(text) => Witness::parse(&text, now),
-            None => Ok(Witness::new(self.new_id)),
+    fn load(&mut self, content: Content, now: Now, out: &mut Out) {
+        let parsed = match content {
+            Ok(Some(bytes)) => Witness::parse(bytes, now.mono),
+            Ok(None) => Ok(Witness::new(self.new_id)),
+            Err(why) => return self.refuse_requests(&why, out),
         };
-        match content.and_then(parse) {
+        match parsed {
             Ok(witness) => {
                 self.witness = Some(witness);
                 for (conn, request, presence) in std::mem::take(&mut self.unread) {
-                    self.run(conn, &request, presence, now);
+                    self.run(conn, &request, presence, now.mono);
                 }
             }
-            Err(why) => {
-                let text = format!("Cannot use '{}': {why}", self.path);
-                if !std::mem::replace(&mut self.has_logged_error, true) {
-                    let next = "Remove the file to let the primaries enrol a new witness here";
-                    out.log(Level::Warning, format_args!("{text}. {next}"));
-                }
-                // The next request reads the file again.
-                self.file = None;
-                let refuse = |(conn, _, _)| (conn, error(&text), 0);
-                self.unsent.extend(self.unread.drain(..).map(refuse));
-            }
+            Err(why) => self.rename_damaged_file(&why, now, out),
         }
+    }
+
+    /// Starting again is safe at any time: no record names the new ID until a primary enrols it.
+    fn rename_damaged_file(&mut self, why: &str, now: Now, out: &mut Out) {
+        let Some(file) = &mut self.file else { return };
+        let (from, to) = (&self.path, format!("{}.damaged-{}", self.path, now.wall.secs()));
+        if !self.has_logged_error {
+            let next = "The primaries then enrol a new witness at this address";
+            let text = format_args!("'{from}' is damaged: {why}. Renaming it to '{to}'. {next}");
+            out.log(Level::Warning, text);
+        }
+        file.rename(to, out);
+    }
+
+    fn refuse_requests(&mut self, why: &str, out: &mut Out) {
+        let text = format!("Cannot use '{}': {why}", self.path);
+        if !std::mem::replace(&mut self.has_logged_error, true) {
+            let next = "Remove the file to let the primaries enrol a new witness here";
+            out.log(Level::Warning, format_args!("{text}. {next}"));
+        }
+        // The next request reads the file again.
+        self.file = None;
+        let refuse = |(conn, _, _)| (conn, error(&text), 0);
+        self.unsent.extend(self.unread.drain(..).map(refuse));
     }
 
     fn run(&mut self, conn: ConnId, request: &Request, presence: Option<Presence>, now: Instant) {

@@ -19,6 +19,7 @@ mod debug_switches;
 mod failover;
 mod file_owner;
 mod flows;
+mod fresh_start;
 mod listeners;
 mod lossless_mode;
 mod member;
@@ -43,6 +44,7 @@ mod slot_jobs;
 mod snapshot;
 mod statistics;
 
+pub use fresh_start::FreshStart;
 pub use lossless::LeaseKeeper;
 pub use node::{Node, Setup};
 pub use recovery::{DataFile, Stamp, newer_data_file, restart_record_name};

@@ -7,12 +7,14 @@ mod load_error;
 mod loading;
 mod rdb_parser;
 mod repl_info;
+mod set_aside;
 
 pub(crate) use aof::{AofAction, DirCheckResult};
 use empty_dump::EmptyDumps;
 pub(crate) use load_error::{LoadFailure, RejectedCommand};
 pub(crate) use loading::{LoadSource, LoadStep, Loading, Sizes, TruncatedFile};
 pub(crate) use repl_info::SavedReplInfo;
+pub(crate) use set_aside::SetAside;
 
 use crate::config::{self, Config};
 use crate::recovery::DataFile;
@@ -36,13 +38,6 @@ impl FileIds {
     }
 }
 
-/// A data file, or the AOF's directory, that could not be loaded at startup.
-pub(crate) struct Damage {
-    pub(crate) path: String,
-    /// The operation that is renaming it.
-    pub(crate) renaming: Option<Ticket>,
-}
-
 /// The node's persistence state: the AOF, the load in progress and RDB save status.
 pub(crate) struct Persistence {
     aof: aof::Aof,
@@ -50,8 +45,8 @@ pub(crate) struct Persistence {
     /// The AOF file that was found truncated at startup.
     torn: Option<TruncatedFile>,
     loading: Option<Loading>,
-    /// The startup counts as loading until this has been dealt with.
-    damage: Option<Damage>,
+    /// Files that could not be loaded. The startup counts as loading until they are renamed.
+    damage: Option<SetAside>,
     /// The file to load at startup, if `appendonly` names the other one.
     startup_file: Option<DataFile>,
     /// The client that requested an AOF reload, and the database that the primary's replication
@@ -143,11 +138,15 @@ impl Persistence {
         &mut self.empty_dumps
     }
 
-    pub(crate) fn damage(&self) -> Option<&Damage> {
+    pub(crate) fn damage(&self) -> Option<&SetAside> {
         self.damage.as_ref()
     }
 
-    pub(crate) fn set_damage(&mut self, damage: Option<Damage>) {
+    pub(crate) fn damage_mut(&mut self) -> Option<&mut SetAside> {
+        self.damage.as_mut()
+    }
+
+    pub(crate) fn set_damage(&mut self, damage: Option<SetAside>) {
         self.damage = damage;
     }
 

@@ -444,7 +444,7 @@ impl Machine for Sentinel {
             Event::FileDone { ticket, result } => {
                 self.acl.files.file_done(ticket, &result, out);
                 self.state.history.log.file_done(ticket, &result, mono, out);
-                self.witness_file_done(ticket, &result, mono, out);
+                self.witness_file_done(ticket, &result, now, out);
                 self.file_done(ticket, result, mono, out);
             }
             Event::Program { ticket, course } => {

@@ -4,7 +4,7 @@ use crate::acl::submit;
 use crate::clients::RequestContext;
 use crate::sentinel::{Sentinel, ServerConfig};
 use lossless::WitnessService;
-use machine::{FileError, FileId, FileOutput, Instant, Out, Rng, Ticket};
+use machine::{FileError, FileId, FileOutput, Now, Out, Rng, Ticket};
 use session::{Awaited, Session};
 use std::path::Path;
 
@@ -37,7 +37,7 @@ impl Sentinel {
         &mut self,
         ticket: Ticket,
         result: &Result<FileOutput, FileError>,
-        now: Instant,
+        now: Now,
         out: &mut Out,
     ) {
         for (conn, reply) in self.state.witness.file_done(ticket, result, now, out) {

@@ -19,7 +19,10 @@ fn damage_aof(server: &Server, suffix: &str) -> PathBuf {
 }
 
 fn renamed_files(server: &Server) -> Vec<String> {
-    server.dir.file_names().into_iter().filter(|name| name.contains(".damaged-")).collect()
+    let in_aof = fs::read_dir(server.dir.file("appendonlydir")).into_iter().flatten();
+    let in_aof = in_aof.map(|file| file.expect("a file").file_name().display().to_string());
+    let names = server.dir.file_names().into_iter().chain(in_aof);
+    names.filter_map(|name| Some(name.split_once(".damaged-")?.0.to_owned())).collect()
 }
 
 #[test]
@@ -54,6 +57,8 @@ fn a_damaged_aof_is_renamed_only_once_another_copy_is_serving() {
         let damaged = (set.primary() + step) % 3;
         cut_power(&mut set);
         let path = damage_aof(&set.servers[damaged], suffix);
+        let neighbour = path.with_file_name("other.aof.manifest");
+        fs::write(&neighbour, "").expect("it is written");
 
         set.servers[damaged].respawn().expect("it starts");
         set.servers[damaged].dir.wait_for_log("is renamed once another copy");
@@ -67,8 +72,60 @@ fn a_damaged_aof_is_renamed_only_once_another_copy_is_serving() {
             expect(server.port, "EXISTS a stray", ":1");
             expect(server.port, "GET a", "1");
         }
-        assert_eq!(renamed_files(&set.servers[damaged]).len(), 1);
+        let renamed = renamed_files(&set.servers[damaged]);
+        assert!(renamed.iter().any(|name| path.ends_with(name)), "{renamed:?}");
+        assert!(neighbour.exists());
     }
+}
+
+#[test]
+fn a_server_with_a_damaged_state_file_starts_empty_once_the_others_serve() {
+    let cluster = "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 2";
+    for (topology, is_nodes_conf) in [("", false), (cluster, false), (cluster, true)] {
+        let mut set = Deployment::start(3, &format!("{DURABLE}\n{topology}"));
+        expect(set.proxy(0), "SET a 1", "OK");
+        let damaged = set.primary();
+        cut_power(&mut set);
+        let server = &mut set.servers[damaged];
+        let state = format!("lossless-{}.conf", server.port);
+        let name = if is_nodes_conf { "nodes.conf" } else { &state };
+        // What is left of the file is valid, but for the missing end.
+        let text = fs::read_to_string(server.dir.file(name)).expect("the file");
+        let (start, _) = text.split_once(if is_nodes_conf { "vars" } else { "copy" }).unwrap();
+        fs::write(server.dir.file(name), start).expect("it is written");
+
+        server.respawn().expect("it starts");
+        server.dir.wait_for_log(&format!("'{name}' is damaged"));
+        server.process.signal(Signal::TERM);
+        assert!(server.process.wait().success());
+        assert_eq!(renamed_files(server), [""; 0]);
+
+        server.respawn().expect("it starts");
+        (1..3).for_each(|step| set.servers[(damaged + step) % 3].restart());
+        set.settle();
+        expect(set.servers[damaged].port, "INFO keyspace", "db0:keys=1");
+        let renamed = renamed_files(&set.servers[damaged]);
+        for name in [name, "appendonly.aof.manifest"] {
+            assert!(renamed.contains(&name.into()), "{renamed:?}");
+        }
+    }
+}
+
+#[test]
+fn a_witness_with_a_damaged_file_is_enrolled_again() {
+    let mut set = Deployment::start(3, DURABLE);
+    let primary = set.primary();
+    let server = &mut set.servers[(primary + 1) % 3];
+    server.process.kill();
+    let name = format!("witness-{}.conf", server.port);
+    fs::write(server.dir.file(&name), [0; 200]).expect("it is written");
+    server.restart();
+    set.settle();
+    assert_eq!(renamed_files(&set.servers[(primary + 1) % 3]), [name]);
+
+    // Without the new witness, this second failure would stop the writes.
+    set.servers[primary].process.kill();
+    expect(set.proxy(primary + 1), "SET a 1", "OK");
 }
 
 #[test]

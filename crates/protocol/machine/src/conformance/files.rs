@@ -103,6 +103,13 @@ pub(super) fn order(_: &[IpAddr]) -> Machines {
         (FileOp::Remove { path: "old".into() }, DONE),
         (FileOp::Stat { path: "old".into() }, Err(FileErrorKind::NotFound)),
         (FileOp::Remove { path: "old".into() }, Err(FileErrorKind::NotFound)),
+        (FileOp::CreateDir { path: "listed".into() }, DONE),
+        (FileOp::Replace { path: "listed/b".into(), data: Vec::new() }, DONE),
+        (FileOp::Replace { path: "listed/a".into(), data: Vec::new() }, DONE),
+        (
+            FileOp::List { path: "listed".into() },
+            Ok(FileOutput::Names(["a".into(), "b".into()].into())),
+        ),
     ])
 }
 

@@ -172,6 +172,15 @@ pub(crate) struct Loaded {
     pub(crate) given_up: BTreeSet<NodeId>,
 }
 
+/// Checks whether a node could start with this content of nodes.conf.
+///
+/// # Errors
+/// The number of the invalid line, counting from one.
+pub fn check_nodes_conf(text: &[u8], tls_bus: bool) -> Result<(), usize> {
+    let me = Member::new(NodeId::random(|| 0), flag::MYSELF | flag::PRIMARY, Instant(0));
+    parse(text, &me, tls_bus, Instant(0)).map(drop)
+}
+
 /// Parses the file. The error is the number of the invalid line, counting from one.
 pub(crate) fn parse(
     text: &[u8],

@@ -57,7 +57,7 @@ impl Node {
             }
             AofAction::Damaged(why) if !self.files.aof_mut().is_exit_deferred() => {
                 log_failure(&why, out);
-                self.on_damaged_file(self.config.aof.dirname.clone(), out);
+                self.on_damaged_file(DataFile::Aof, out);
             }
             AofAction::Damaged(why) | AofAction::Fail(why) => {
                 log_failure(&why, out);

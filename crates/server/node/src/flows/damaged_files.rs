@@ -4,57 +4,65 @@
 //! until another copy serves its shard, renames the file, and starts empty to resync from that
 //! copy.
 
-use crate::file_owner::FileOwner;
 use crate::node::Node;
-use crate::persistence::Damage;
+use crate::persistence::SetAside;
+use crate::recovery::DataFile;
 use crate::replication_stream::new_id;
 use authority::discard::Proof;
-use machine::{Action, FileError, FileOp, Level, Now, Out};
+use machine::{Action, FileError, FileOutput, Level, Now, Out};
 
 impl Node {
-    /// Loading has failed, and the cause has been logged. `path` is the file, or the AOF's
-    /// directory.
-    pub(super) fn on_damaged_file(&mut self, path: String, out: &mut Out) {
+    /// Loading has failed, and the cause has been logged.
+    pub(super) fn on_damaged_file(&mut self, file: DataFile, out: &mut Out) {
         if !self.config.is_declared() || !self.recovery.is_loading() {
             return out.act(Action::Exit { status: 1 });
         }
+        let (name, files) = match file {
+            DataFile::Aof => ("AOF", SetAside::new(Some(&self.config.aof), Vec::new())),
+            DataFile::Rdb => {
+                ("RDB file", SetAside::new(None, vec![self.config.dbfilename.clone()]))
+            }
+        };
         let text = "is renamed once another copy of this shard is serving. If there is none, stop \
                     this server and repair the file";
-        out.log(Level::Warning, format_args!("'{path}' {text}"));
-        self.files.set_damage(Some(Damage { path, renaming: None }));
+        out.log(Level::Warning, format_args!("The {name} {text}"));
+        self.files.set_damage(Some(files));
     }
 
     /// Renames a damaged file once that is safe, at the end of an event-loop iteration.
     #[cold]
     pub(crate) fn set_damaged_file_aside(&mut self, now: Now, out: &mut Out) {
-        let damage = self.files.damage().filter(|damage| damage.renaming.is_none());
-        let Some(Damage { path, .. }) = damage.filter(|_| !self.lossless.is_reading()) else {
+        if self.files.damage().is_none_or(SetAside::has_begun) || self.lossless.is_reading() {
             return;
-        };
+        }
         if !self.is_member() || self.is_superseded() || !self.lossless.has_other_copy() {
             out.log(Level::Warning, format_args!("This server knows no other copy of its data"));
             out.act(Action::Exit { status: 1 });
-        } else if self.lossless.is_served_by_other(now.mono) {
-            let (from, to) = (path.clone(), format!("{path}.damaged-{}", now.wall.secs()));
-            let text = "Resyncing from the primary. Delete that file when it is no longer needed";
-            out.log(Level::Warning, format_args!("Renaming '{from}' to '{to}'. {text}"));
-            let path = from.clone();
-            let renaming = Some(FileOwner::Loading.submit(FileOp::Rename { from, to }, out));
-            self.files.set_damage(Some(Damage { path, renaming }));
+        } else if self.lossless.is_served_by_other(now.mono)
+            && let Some(files) = self.files.damage_mut()
+        {
+            files.begin(now, out);
         }
     }
 
-    /// Continues the startup without the file's data.
-    pub(super) fn on_damaged_file_renamed(
+    /// Continues the renaming, and then the startup without the file's data.
+    pub(super) fn on_damaged_file_done(
         &mut self,
-        error: Option<&FileError>,
+        result: &Result<FileOutput, FileError>,
         now: Now,
         out: &mut Out,
     ) {
-        if let Some(error) = error {
-            out.log(Level::Warning, format_args!("Cannot rename the damaged file: {error}"));
-            return out.act(Action::Exit { status: 1 });
+        match self.files.damage_mut().map(|files| files.on_file_done(result, out)) {
+            Some(Ok(true)) => self.start_without_data(now, out),
+            Some(Ok(false)) | None => {}
+            Some(Err(error)) => {
+                out.log(Level::Warning, format_args!("Cannot rename the damaged file: {error}"));
+                out.act(Action::Exit { status: 1 });
+            }
         }
+    }
+
+    fn start_without_data(&mut self, now: Now, out: &mut Out) {
         self.files.set_damage(None);
         self.files.aof_mut().forget_files();
         self.data.clear(&Proof::of_damaged_file());

@@ -72,8 +72,8 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        if self.files.damage().is_some_and(|damage| damage.renaming == Some(ticket)) {
-            return self.on_damaged_file_renamed(result.as_ref().err(), now, out);
+        if self.files.damage().is_some_and(|damage| damage.awaits(ticket)) {
+            return self.on_damaged_file_done(result, now, out);
         }
         let Some(mut loading) = self.files.take_loading() else { return };
         let loaded = loading.step(ticket, result, &self.config.rdb, out);
@@ -135,7 +135,7 @@ impl Node {
                          AOF: restore it and restart."
                     ),
                 );
-                self.on_damaged_file(self.config.aof.dirname.clone(), out);
+                self.on_damaged_file(DataFile::Aof, out);
             }
         }
     }
@@ -250,7 +250,7 @@ impl Node {
         let damaged = if let LoadSource::Aof { .. } = loading.source() {
             let advice = fault.advice_for_part(path, &self.config);
             out.log(Level::Warning, format_args!("{why}. Nothing was changed. {advice}"));
-            &self.config.aof.dirname
+            DataFile::Aof
         } else {
             let advice = fault.advice_for_dump(&self.config);
             out.log(
@@ -258,12 +258,12 @@ impl Node {
                 format_args!("Fatal error loading the DB from '{path}': {why}."),
             );
             out.log(Level::Warning, format_args!("Nothing was changed. {advice}"));
-            path
+            DataFile::Rdb
         };
         if !fault.is_damage() {
             return out.act(Action::Exit { status: 1 });
         }
         loading.close(out);
-        self.on_damaged_file(damaged.to_owned(), out);
+        self.on_damaged_file(damaged, out);
     }
 }

@@ -231,7 +231,7 @@ impl Loading {
                 self.loader.expect(*len);
             }
             Ok(FileOutput::Bytes(bytes)) => return self.feed(bytes, bytes.len() < len, out),
-            Ok(FileOutput::Done | FileOutput::Metadata { .. }) => {}
+            Ok(FileOutput::Done | FileOutput::Names(_) | FileOutput::Metadata { .. }) => {}
             Err(error)
                 if error.kind == FileErrorKind::NotFound && self.source == LoadSource::Dump =>
             {

@@ -74,7 +74,7 @@ impl RdbTransfers {
                 out.queue_shared(transfer.conn, Arc::from(&bytes[..n]), 0..n);
                 return Step::Sent(n as u64);
             }
-            Ok(FileOutput::Done | FileOutput::Metadata { .. }) => {}
+            Ok(FileOutput::Done | FileOutput::Names(_) | FileOutput::Metadata { .. }) => {}
             Err(error) => return Step::Failed(transfer.conn, error.to_string()),
         }
         Step::Sent(0)

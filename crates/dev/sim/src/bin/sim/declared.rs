@@ -4,7 +4,8 @@
 //! A second deployment of the same name takes addresses that the first has given up. The history
 //! must be linearizable throughout, the two must never mix, and each event must end in the
 //! declared state. `--operator` adds lost majorities, their recovery, and an operator's mistakes.
-//! `--sick-hosts` bounds the time without writes while a disk or a link works badly.
+//! `--sick-hosts` bounds the time without writes while a disk or a link works badly, and then
+//! damages a file and takes the memory of a host.
 
 mod checks;
 mod client;
@@ -15,6 +16,7 @@ mod mistakes;
 mod plan;
 mod pods;
 mod sick_host;
+mod unfit_copy;
 
 use crate::deployment::Outcome;
 use crate::lossless::LosslessStats;

@@ -135,7 +135,7 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        for (conn, reply) in self.witness.file_done(ticket, result, now.mono, out) {
+        for (conn, reply) in self.witness.file_done(ticket, result, now, out) {
             self.sessions.reply_deferred(conn, Awaited::WitnessFile, reply.as_bytes(), out);
         }
     }

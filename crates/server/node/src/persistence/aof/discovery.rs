@@ -131,9 +131,10 @@ impl Discovery {
             (stage, Err(error)) => {
                 Discovered::Failed(format!("cannot read {}: {error}", stage.path(config)))
             }
-            (Stage::Manifest(_), Ok(FileOutput::Done | FileOutput::Metadata { .. })) => {
-                Discovered::Pending
-            }
+            (
+                Stage::Manifest(_),
+                Ok(FileOutput::Done | FileOutput::Names(_) | FileOutput::Metadata { .. }),
+            ) => Discovered::Pending,
         }
     }
 

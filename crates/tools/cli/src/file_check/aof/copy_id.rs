@@ -39,11 +39,13 @@ pub(super) fn delete_stored(aof: &Path) -> Result<(), String> {
 
 fn remove_line(dir: &Path, path: &Path) -> io::Result<()> {
     let text = fs::read_to_string(path)?;
-    let is_kept = |line: &&str| line.split_whitespace().next() != Some("copy");
-    let kept: String = text.split_inclusive('\n').filter(is_kept).collect();
-    if kept.len() == text.len() {
+    let is_copy = |line: &str| line.split_whitespace().next() == Some("copy");
+    if !text.lines().any(is_copy) {
         return Ok(());
     }
+    // The server accepts a file without a checksum, and adds one at its next save.
+    let is_kept = |line: &&str| !is_copy(line) && !line.contains("#+ checksum");
+    let kept: String = text.split_inclusive('\n').filter(is_kept).collect();
     let (original, temporary) = (fs::metadata(path)?, path.with_extension("conf.check-aof"));
     let mut file = File::create(&temporary)?;
     // The server must still be able to read the file after root has run this tool.

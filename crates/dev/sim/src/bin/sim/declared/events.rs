@@ -35,6 +35,8 @@ pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
             Event::ForgetReplica => site.forget_replica()?,
             Event::Rename => site.rename()?,
             Event::Sickness(fault, victim) => site.sicken(fault, victim)?,
+            Event::DamagedFile(victim) => site.damage_file(victim)?,
+            Event::SmallReplica => site.fail_over_with_small_replica()?,
         }
         if *has_faults {
             site.inject_faults()?;
@@ -82,7 +84,11 @@ impl Site {
         }
     }
 
-    fn wait_until(&mut self, failure: &str, holds: impl Fn(&Site) -> bool) -> Outcome<Span> {
+    pub(super) fn wait_until(
+        &mut self,
+        failure: &str,
+        holds: impl Fn(&Site) -> bool,
+    ) -> Outcome<Span> {
         self.wait(|site| if holds(site) { Ok(()) } else { Err(failure.into()) })
     }
 

@@ -53,6 +53,10 @@ pub(super) enum Event {
     Rename,
     /// Hosts keep running with a bad disk or a bad link, and recover.
     Sickness(Fault, Victim),
+    /// These servers stop, and one of them starts with a damaged file.
+    DamagedFile(Victim),
+    /// A primary fails while one of its replicas has less memory than the data needs.
+    SmallReplica,
 }
 
 fn draw_shape(is_cluster: bool, rng: &mut SimRng) -> Shape {
@@ -120,21 +124,31 @@ impl Plan {
         plan
     }
 
-    /// Shards of three copies on a local network, and one fault. Consecutive seeds take turns
-    /// through all faults.
+    /// Shards of three copies on a local network, with one fault at a time. Consecutive seeds
+    /// take turns through all faults of disks and links.
     pub(super) fn with_sick_host(seed: u64) -> Self {
         let mut rng = SimRng::new(seed ^ 0x7369_636b);
         let (fault, victim) = CASES[seed as usize % CASES.len()];
         let is_cluster = rng.one_in(2);
         let shards = if is_cluster { rng.pick(&[1, 2, 3]) } else { 1 };
         let has_lazy_aof = rng.one_in(3);
+        let latency = rng.pick(&[200, 2000]);
+        // Only `appendfsync always` survives a power failure of all hosts.
+        let victims = [Victim::Primary, Victim::Replica, Victim::All];
+        let stopped = rng.pick(&victims[..if has_lazy_aof { 2 } else { 3 }]);
+        let events = [
+            Event::Found,
+            Event::Sickness(fault, victim),
+            Event::DamagedFile(stopped),
+            Event::SmallReplica,
+        ];
         Plan {
             shape: Shape { is_cluster, shards, replicas: 2 },
             spares: 0,
             persistence: if has_lazy_aof { Persistence::AtShutdown } else { Persistence::Always },
             has_lazy_aof,
-            latency: rng.pick(&[200, 2000]),
-            events: vec![(Event::Found, false), (Event::Sickness(fault, victim), false)],
+            latency,
+            events: events.map(|event| (event, false)).into(),
             ..Plan::new(seed)
         }
     }

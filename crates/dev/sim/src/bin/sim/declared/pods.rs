@@ -112,6 +112,10 @@ impl Pod {
         Some(read(node, (*now)?))
     }
 
+    pub(super) fn config(&self) -> Config {
+        config(&self.directives)
+    }
+
     pub(super) fn report(&self, world: &World) -> Option<Report> {
         self.inspect(world, Node::own_report)
     }

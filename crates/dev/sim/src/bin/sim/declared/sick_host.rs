@@ -1,6 +1,6 @@
 //! Hosts that keep running with a bad disk or a bad link, and what clients may notice of that.
 
-use super::checks::describe;
+use super::checks::{check_ready, describe};
 use super::pods::Site;
 use crate::deployment::Outcome;
 use crate::partitions::separate;
@@ -125,6 +125,12 @@ impl Site {
             }
         }
         self.check_reports(fault, &victims)?;
+        // A Service has to keep every healthy server, and the primaries even if they are sick.
+        let serves = |number: &usize| self.report(*number).is_some_and(|own| own.is_serving);
+        let needed = self.running().into_iter().filter(|one| !victims.contains(one) || serves(one));
+        for number in needed {
+            check_ready(&self.sets[0], number, &self.world)?;
+        }
         for number in victims {
             self.set_fault(fault, number, false);
             self.start(0, number);
@@ -141,7 +147,7 @@ impl Site {
         Ok(())
     }
 
-    fn choose_victims(&mut self, victim: Victim) -> Vec<usize> {
+    pub(super) fn choose_victims(&mut self, victim: Victim) -> Vec<usize> {
         let mut servers = self.running();
         if victim == Victim::All {
             return servers;
@@ -220,12 +226,12 @@ impl Site {
         Ok(())
     }
 
-    fn primaries(&self) -> BTreeSet<usize> {
+    pub(super) fn primaries(&self) -> BTreeSet<usize> {
         let is_primary = |number: &usize| self.report(*number).is_some_and(|own| !own.is_replica);
         self.running().into_iter().filter(is_primary).collect()
     }
 
-    fn paused(&self) -> Span {
+    pub(super) fn paused(&self) -> Span {
         self.sets[0].progress.borrow().paused(self.world.time())
     }
 

@@ -1,0 +1,57 @@
+//! Finds out whether a deployment serves all its keys without this server.
+
+use crate::declaration::Declaration;
+use crate::peers::Peers;
+use crate::report::Report;
+use lossless::{DeploymentId, LinkOptions};
+use machine::{Event, Instant, Out, Span};
+use planner::Slots;
+
+const POLL: Span = Span::millis(200);
+
+/// Polls `deployment-peers` for a server that is not running yet.
+#[derive(Debug)]
+pub struct ServiceWatch {
+    name: String,
+    id: Option<DeploymentId>,
+    peers: Peers,
+}
+
+impl ServiceWatch {
+    /// `id` is that of the deployment which the server has joined, if it still knows that.
+    pub fn new(declaration: Declaration, id: Option<DeploymentId>, options: LinkOptions) -> Self {
+        let mut peers = Peers::default();
+        peers.configure(&declaration.peers, options);
+        ServiceWatch { name: declaration.name, id, peers }
+    }
+
+    /// Handles any event, and starts the lookups and polls that are due.
+    pub fn handle(&mut self, event: &Event<'_>, now: Instant, out: &mut Out) {
+        self.peers.handle(event, now, out);
+        self.peers.select(&[], |_| false, out);
+        self.peers.advance(POLL, |_| vec!["DEPLOYMENT".into(), "REPORT".into()], now, out);
+    }
+
+    /// When [`ServiceWatch::handle`] has to be called.
+    pub fn deadline(&self) -> Option<Instant> {
+        self.peers.deadline(POLL)
+    }
+
+    /// Whether a primary with a lease serves the replica set, or each slot of the cluster.
+    pub fn is_served(&self) -> bool {
+        let reports = self.peers.iter().filter_map(|(_, peer)| peer.current());
+        let mut served = Slots::default();
+        for primary in reports.filter(|report| report.is_serving && self.is_member(report)) {
+            let slots = if primary.shape.is_cluster { &primary.slots } else { &Slots::all() };
+            served = served.union(slots);
+        }
+        served == Slots::all()
+    }
+
+    fn is_member(&self, peer: &Report) -> bool {
+        match self.id {
+            Some(id) => peer.deployment == Some(id) || peer.former_ids.contains(&id),
+            None => peer.deployment.is_some() && peer.name == self.name,
+        }
+    }
+}

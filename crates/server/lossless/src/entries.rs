@@ -1,0 +1,74 @@
+//! The syntax that the state file and the witness file share: a checksum, and one entry per line.
+//!
+//! Without the checksum, a truncated file could still be valid, and a witness would forget its
+//! promises. It covers only the words, so line endings, spacing and case do not matter. Files of
+//! release 0.3 have none.
+
+use crc::{CRC_32_ISO_HDLC, Crc};
+
+/// Begins a line that release 0.3 would reject for its keyword, and so takes for a comment.
+pub(crate) const LATER: &str = "#+ ";
+
+static CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
+
+/// A line that is neither empty nor a comment.
+pub(crate) struct Entry {
+    number: usize,
+    /// The first word, in lower case.
+    pub(crate) keyword: String,
+    pub(crate) rest: String,
+}
+
+impl Entry {
+    /// The error for a line that cannot be parsed.
+    pub(crate) fn invalid(&self) -> String {
+        format!("line {} is invalid", self.number)
+    }
+}
+
+/// Returns the entries of a file, or why it is damaged.
+pub(crate) fn read(content: &[u8]) -> Result<Vec<Entry>, String> {
+    let content = wire::text_file::normalize(content);
+    let text = String::from_utf8_lossy(&content);
+    if LATER.starts_with(text.trim()) {
+        return Err("it is empty".into());
+    }
+    let mut entries = split(&text);
+    let stated = entries.extract_if(.., |entry| entry.keyword == "checksum").next();
+    match stated {
+        Some(stated) if !stated.rest.eq_ignore_ascii_case(&checksum(&entries)) => {
+            Err("its checksum is wrong".into())
+        }
+        _ => Ok(entries),
+    }
+}
+
+/// Adds the checksum to the text of a file. It comes first, so that it outlasts a truncation.
+pub(crate) fn with_checksum(text: &str) -> String {
+    format!("{LATER}checksum {}\n{text}", checksum(&split(text)))
+}
+
+fn checksum(entries: &[Entry]) -> String {
+    let mut digest = CRC.digest();
+    for entry in entries {
+        for word in [entry.keyword.as_str()].into_iter().chain(entry.rest.split_whitespace()) {
+            digest.update(word.to_ascii_lowercase().as_bytes());
+            digest.update(b" ");
+        }
+    }
+    format!("{:08x}", digest.finalize())
+}
+
+fn split(text: &str) -> Vec<Entry> {
+    let lines = text.lines().flat_map(|line| line.split('\r'));
+    let mut entries = Vec::new();
+    for (number, line) in (1..).zip(lines) {
+        let line = line.trim().trim_start_matches(LATER).trim_start();
+        if !line.is_empty() && !line.starts_with('#') {
+            let (keyword, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
+            let keyword = keyword.to_ascii_lowercase();
+            entries.push(Entry { number, keyword, rest: rest.trim_start().into() });
+        }
+    }
+    entries
+}

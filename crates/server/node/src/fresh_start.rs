@@ -1,0 +1,94 @@
+//! A damaged `lossless-PORT.conf` or nodes.conf on a server with the `deployment-*` directives.
+//!
+//! Without these files the server does not know its node ID or its shard, and cannot use its data.
+//! This state machine runs before the server does. It waits until the other servers serve all keys,
+//! and renames the files. The server then joins like one whose disk has been replaced.
+
+use crate::config::Config;
+use crate::persistence::SetAside;
+use crate::recovery::restart_record_name;
+use deployment::ServiceWatch;
+use lossless::{State, StateFile};
+use machine::{Action, Event, Instant, Level, Machine, Now, Out};
+
+/// The state machine. It exits with [`FreshStart::DONE`] when the server may start.
+pub struct FreshStart {
+    /// The damaged file, and what is wrong with it.
+    path: String,
+    why: String,
+    watch: ServiceWatch,
+    files: SetAside,
+}
+
+impl FreshStart {
+    /// The exit status after all files have been renamed. Any other is that of the process.
+    pub const DONE: i32 = -1;
+
+    /// Returns the state machine if a file is damaged. `read` returns the content of a file, unless
+    /// that is missing or cannot be read.
+    pub fn if_needed(config: &Config, read: impl Fn(&str) -> Option<Vec<u8>>) -> Option<Self> {
+        if !config.is_declared() {
+            return None;
+        }
+        let state_path = StateFile::file_name(config.main_port());
+        let nodes_path = config.cluster.enabled.then_some(&config.cluster.config_file);
+        let (path, why, id) = match read(&state_path).map(State::parse).transpose() {
+            Err(why) => (state_path.clone(), why, None),
+            Ok(state) => {
+                let id = state.and_then(|state| state.membership).map(|member| member.deployment);
+                let path = nodes_path?;
+                (path.clone(), find_damage(&read(path)?, id.is_some(), config)?, id)
+            }
+        };
+        let mut paths = vec![config.dbfilename.clone(), restart_record_name(config.main_port())];
+        paths.extend(nodes_path.cloned());
+        paths.push(state_path);
+        // The damaged file is renamed last, so that the next start completes an interrupted run.
+        paths.sort_by_key(|other| *other == path);
+        let watch = ServiceWatch::new(config.declaration(), id, config.witness_link_options());
+        Some(FreshStart { path, why, watch, files: SetAside::new(Some(&config.aof), paths) })
+    }
+}
+
+/// What is wrong with a nodes.conf, if anything.
+fn find_damage(content: &[u8], is_member: bool, config: &Config) -> Option<String> {
+    // Any other node may begin with an empty file, as in Redis.
+    let has_last_line = content.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"vars"));
+    if is_member && !has_last_line {
+        return Some("it is truncated".into());
+    }
+    let checked = cluster::check_nodes_conf(content, config.tls.cluster);
+    checked.err().filter(|_| !content.is_empty()).map(|line| format!("line {line} is invalid"))
+}
+
+impl Machine for FreshStart {
+    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
+        match &event {
+            Event::Started => {
+                let FreshStart { path, why, .. } = self;
+                let next = "Waiting until the other servers serve all keys. This server then \
+                            renames its files and resyncs. If no other copy is left, see 'Damaged \
+                            files' on the manual's page on outages";
+                out.log(Level::Warning, format_args!("'{path}' is damaged: {why}. {next}"));
+            }
+            Event::Signal(_) => return out.act(Action::Exit { status: 0 }),
+            Event::FileDone { result, .. } => match self.files.on_file_done(result, out) {
+                Ok(true) => return out.act(Action::Exit { status: FreshStart::DONE }),
+                Ok(false) => {}
+                Err(error) => {
+                    out.log(Level::Warning, format_args!("Cannot rename the files: {error}"));
+                    return out.act(Action::Exit { status: 1 });
+                }
+            },
+            _ => {}
+        }
+        self.watch.handle(&event, now.mono, out);
+        if !self.files.has_begun() && self.watch.is_served() {
+            self.files.begin(now, out);
+        }
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.watch.deadline()
+    }
+}
