@@ -109,7 +109,8 @@ const LIMITS: &[Symptom] = &[
         severity: Severity::Critical,
         is_present: |reading| !reading.info.is_replica() && reading.is_loading(),
         message: "is loading its data, and rejects commands",
-        remedy: "Wait, because a restart begins again. INFO persistence shows the progress.",
+        remedy: "Wait, because a restart begins again. INFO persistence shows the progress. If \
+                 there is none, look for a damaged file in its log.",
     },
     Symptom {
         check: "memory",
@@ -279,7 +280,10 @@ fn unreachable(report: &mut Report<'_>) {
                 "Wait for the script, or end it with SCRIPT KILL or FUNCTION KILL."
             }
             _ if node.is_rejecting => "It is running. Check credentials, permissions and renames.",
-            _ if deployment.is_declared() => "Restart it, or start an empty server in its place.",
+            _ if deployment.is_declared() => {
+                "Look for a damaged file in its log. Otherwise restart it, or start an empty \
+                 server in its place."
+            }
             _ if node.address.1 == 0 => "If it was replaced, run holdfast cluster del-node.",
             _ if serves => "Restart it, or repair the network.",
             Kind::Cluster => "Restart it. If it is gone for good, run holdfast cluster del-node.",

@@ -5,11 +5,12 @@ use client::Address;
 use std::collections::BTreeSet;
 use survey::lossless::{State, Status};
 use survey::units::name;
-use survey::{Kind, Shard};
+use survey::{Kind, Node, Shard};
 
 const CHANGE_WITNESSES: &str = "holdfast lossless enable --witnesses";
 const WITNESS_DOWN: &str = "is down, or rejects the servers' credentials";
 const NO_MAJORITY: &str = "Start the witnesses with their files.";
+const REPAIR_DISKS: &str = "Free space on the disks of the sick hosts, or repair those disks.";
 const RESTORED: &str = "The primary has started from restored files. To keep them and discard the \
                         data of its replicas, send it LOSSLESS TAKEOVER.";
 const NO_COMMIT: &str = "Restore the replicas or the disk that writes wait for. If they wait for \
@@ -69,10 +70,19 @@ fn superseded_servers(report: &mut Report<'_>) {
     }
 }
 
+fn sickness(node: &Node) -> Option<&str> {
+    node.reading()?.info.field("lossless_sick")
+}
+
+/// Whether the server at this address is running, and has a disk that works badly.
+fn has_sick_disk(report: &Report<'_>, address: &Address) -> bool {
+    let node = report.deployment.find(address).map(|index| &report.deployment.nodes[index]);
+    node.and_then(sickness).is_some_and(|cause| cause.starts_with("disk"))
+}
+
 fn sick_hosts(report: &mut Report<'_>) {
     for node in &report.deployment.nodes {
-        let cause = node.reading().and_then(|reading| reading.info.field("lossless_sick"));
-        let Some(cause) = cause else { continue };
+        let Some(cause) = sickness(node) else { continue };
         let remedy = if cause.starts_with("disk") {
             "Check its disk, the free space, and what else uses that disk."
         } else {
@@ -89,10 +99,13 @@ fn state(report: &mut Report<'_>, shard: &Shard, status: &Status) {
     let is_restored =
         primary.is_some_and(|reading| reading.info.field("startup_data") == Some("restored"));
     let recover = |first: &str| format!("{first} {}", outage::recover(deployment, shard));
+    let mut failed = status.witnesses.iter().filter(|witness| !witness.is_ok());
+    let awaits_disk = failed.any(|witness| has_sick_disk(report, &witness.address));
     let remedy = match status.state {
         State::Off | State::Ok => return,
         State::Degraded => "Restore a replica, or add one.".into(),
         State::Unguarded => UPGRADE.into(),
+        _ if !status.has_witness_majority() && awaits_disk => REPAIR_DISKS.into(),
         _ if !status.has_witness_majority() => recover(NO_MAJORITY),
         _ if is_restored => RESTORED.into(),
         State::Blocked if status.is_serving => NO_COMMIT.into(),
@@ -206,7 +219,9 @@ fn failed_witnesses(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
     let consequence =
         if stops_at_next_failure { " The loss of one more witness stops all writes." } else { "" };
     for (address, state) in failed {
+        let is_sick = has_sick_disk(report, address);
         let (problem, remedy) = match state {
+            _ if is_sick => ("cannot save its file", REPAIR_DISKS.into()),
             "replaced" => (
                 "has lost its file, and does not count yet",
                 String::from("The primary adds it again by itself."),
@@ -217,7 +232,7 @@ fn failed_witnesses(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
             _ => (WITNESS_DOWN, format!("Restart it, or replace it with {CHANGE_WITNESSES}.")),
         };
         let message = format!("Witness {} {problem}.{consequence}", name(address));
-        let remedy = if is_blocked { NO_MAJORITY.into() } else { remedy };
+        let remedy = if is_blocked && !is_sick { NO_MAJORITY.into() } else { remedy };
         report.add(
             "lossless-witness",
             Severity::critical_if(stops_at_next_failure),

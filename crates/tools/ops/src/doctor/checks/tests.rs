@@ -316,6 +316,8 @@ fn the_remedy_for_a_lossless_shard_depends_on_what_is_running() {
     has_remedy(restored, "The primary has started from restored files");
     let alone = lossless(group(&[], 0), "blocked", "b:1", ["a:1", "b:1 down", "c:1 down"]);
     has_remedy(alone, "Start the witnesses with their files");
+    let full = lossless(group(&[], 0), "blocked", "b:1", ["a:1", "b:1 down", "c:1 down"]);
+    has_remedy(full.info("b:1", "lossless_sick:disk-failed"), "Free space on the disks");
     has_remedy(with("degraded").info("b:1", "lossless_excluded:It has writes"), "It has writes.");
     has_remedy(with("ok").info("b:1", "lossless_sick:disk-slow"), "Check its disk");
     has_remedy(with("ok").info("b:1", "lossless_sick:network-slow"), "Check its network");
