@@ -48,6 +48,24 @@ impl ServiceWatch {
         served == Slots::all()
     }
 
+    /// A phrase about each peer, for the log.
+    pub fn describe_peers(&self) -> Vec<String> {
+        let unresolved = self.peers.entries().iter().filter(|entry| entry.addresses.is_empty());
+        let mut phrases: Vec<String> =
+            unresolved.map(|entry| format!("{} does not resolve", entry.name.host())).collect();
+        for (address, peer) in self.peers.iter() {
+            let state = match (&peer.failure, peer.current()) {
+                (Some((why, _)), _) => why,
+                (None, None) => "has not answered yet",
+                (None, Some(report)) if !self.is_member(report) => "is not in this deployment",
+                (None, Some(report)) if report.is_serving => "is serving",
+                (None, Some(_)) => "is not a serving primary",
+            };
+            phrases.push(format!("{address} {state}"));
+        }
+        phrases
+    }
+
     fn is_member(&self, peer: &Report) -> bool {
         match self.id {
             Some(id) => peer.deployment == Some(id) || peer.former_ids.contains(&id),

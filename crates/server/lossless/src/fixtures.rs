@@ -48,7 +48,7 @@ fn a_state_file_may_name_its_deployment() {
     for variant in variants(&text) {
         assert_eq!(State::parse(&variant).unwrap().to_string(), text);
     }
-    assert_eq!(State::parse(&text.replace("aa 3", " 3")), Err("line 2 is invalid".into()));
+    assert_eq!(State::parse(text.replace("aa 3", " 3")), Err("line 2 is invalid".into()));
 }
 
 /// As the commit "Recover from a lost majority by starting a generation" writes it.

@@ -9,7 +9,11 @@ use crate::persistence::SetAside;
 use crate::recovery::restart_record_name;
 use deployment::ServiceWatch;
 use lossless::{State, StateFile};
-use machine::{Action, Event, Instant, Level, Machine, Now, Out};
+use machine::{Action, Event, Instant, Level, Machine, Now, Out, Span};
+
+/// When the log first says what the server is waiting for, and how often it repeats that.
+const FIRST_REPORT: Span = Span::secs(3);
+const REPORT_PERIOD: Span = Span::secs(30);
 
 /// The state machine. It exits with [`FreshStart::DONE`] when the server may start.
 pub struct FreshStart {
@@ -18,6 +22,7 @@ pub struct FreshStart {
     why: String,
     watch: ServiceWatch,
     files: SetAside,
+    next_report: Option<Instant>,
 }
 
 impl FreshStart {
@@ -46,12 +51,14 @@ impl FreshStart {
         // The damaged file is renamed last, so that the next start completes an interrupted run.
         paths.sort_by_key(|other| *other == path);
         let watch = ServiceWatch::new(config.declaration(), id, config.witness_link_options());
-        Some(FreshStart { path, why, watch, files: SetAside::new(Some(&config.aof), paths) })
+        let files = SetAside::new(Some(&config.aof), paths);
+        Some(FreshStart { path, why, watch, files, next_report: None })
     }
 }
 
 /// What is wrong with a nodes.conf, if anything.
 fn find_damage(content: &[u8], is_member: bool, config: &Config) -> Option<String> {
+    let content = &*wire::text_file::normalize(content);
     // Any other node may begin with an empty file, as in Redis.
     let has_last_line = content.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"vars"));
     if is_member && !has_last_line {
@@ -85,6 +92,10 @@ impl Machine for FreshStart {
         self.watch.handle(&event, now.mono, out);
         if !self.files.has_begun() && self.watch.is_served() {
             self.files.begin(now, out);
+        } else if *self.next_report.get_or_insert(now.mono + FIRST_REPORT) <= now.mono {
+            self.next_report = Some(now.mono + REPORT_PERIOD);
+            let peers = self.watch.describe_peers().join("; ");
+            out.log(Level::Warning, format_args!("Still waiting for the other servers: {peers}"));
         }
     }
 

@@ -196,6 +196,7 @@ pub(crate) fn parse(
     };
     let (mut found, mut count) = (false, 0);
     let mut variables = Vec::new();
+    let text = wire::text_file::normalize(text);
     for (index, raw) in text.split(|byte| *byte == b'\n').enumerate() {
         count = index + 1;
         let line = core::str::from_utf8(raw).map_err(|_| count)?;

@@ -88,7 +88,7 @@ impl World {
         if host.state.is_none() {
             host.saved = 0;
             host.state = Some(match &host.file {
-                Some(file) => Witness::parse(&file.to_string(), now).unwrap(),
+                Some(file) => Witness::parse(file.to_string(), now).unwrap(),
                 None => Witness::new(WitnessId(self.net.random())),
             });
         }

@@ -23,7 +23,7 @@ impl SetAside {
     }
 
     pub(crate) fn has_begun(&self) -> bool {
-        self.pending.is_some()
+        !self.suffix.is_empty()
     }
 
     pub(crate) fn awaits(&self, ticket: Ticket) -> bool {

@@ -233,7 +233,7 @@ fn one_witness_of_a_later_generation_stops_the_old_shard() {
         let (old, generation) = (record(), Generation { number: 1, nonce: 7 });
         let (keeper, own) = (old.members[1].clone(), old.witnesses()[1].clone());
         shard.witnesses[1].learn(&old.successor(generation, ShardId(0xb), keeper, own));
-        shard.witnesses[1] = Witness::parse(&shard.witnesses[1].to_string(), shard.now).unwrap();
+        shard.witnesses[1] = Witness::parse(shard.witnesses[1].to_string(), shard.now).unwrap();
         let returned = shard.start(0, 10);
         shard.servers[returned].shutdown_term = Some(old.term);
         shard.run(3000);
