@@ -189,11 +189,54 @@ const FIRST: &str = "#HISTORY:4a1c7e0ff3d2b8c65e90a1b2c3d4e5f60718293a 1450 0\r\
     #HISTORY:4a1c7e0ff3d2b8c65e90a1b2c3d4e5f60718293a 2000 2\r\n\
     *1\r\n$4\r\nping\r\n*3\r\n$3\r\nSET\r\n$1\r\nb\r\n$3\r\ntwo\r\n";
 
+const EMPTY_RDB: &[u8] = b"REDIS0010\xff\0\0\0\0\0\0\0\0";
+
+/// `#PREVIOUS` is as the commit "Do not take an AOF with a gap for a complete copy" writes it.
+#[test]
+fn an_aof_with_a_gap_loads_without_its_replication_offset() {
+    let trailer = b"#HISTORY:4a1c7e0ff3d2b8c65e90a1b2c3d4e5f60718293a 1450 0\r\n";
+    let ping = "*1\r\n$4\r\nping\r\n";
+    // The base file, the first incremental file, and whether data is missing.
+    let cases: [(&str, &[u8], &str, bool); 6] = [
+        ("rdb", EMPTY_RDB, ping, false),
+        ("rdb", b"", ping, true),
+        ("rdb", EMPTY_RDB, "", true),
+        ("aof", trailer, ping, false),
+        ("aof", ping.as_bytes(), ping, true),
+        ("aof", b"", ping, true),
+    ];
+    for (format, base, first, has_gap) in cases {
+        let dir = TestDir::new();
+        fs::create_dir(dir.file("appendonlydir")).expect("a directory");
+        let manifest = format!(
+            "file appendonly.aof.1.base.{format} seq 1 type b\n\
+             file appendonly.aof.1.incr.aof seq 1 type i\n\
+             file appendonly.aof.2.incr.aof seq 2 type i\n"
+        );
+        fs::write(part(&dir, "manifest"), manifest).expect("a manifest");
+        fs::write(part(&dir, &format!("1.base.{format}")), base).expect("a base");
+        fs::write(part(&dir, "1.incr.aof"), first).expect("an increment");
+        fs::write(part(&dir, "2.incr.aof"), format!("#PREVIOUS:14\r\n{FIRST}")).expect("another");
+        let server = start(dir, &[]);
+        let mut client = server.client();
+        client.line("SELECT 2");
+        assert_eq!(client.line("GET b"), "two");
+        assert_eq!(
+            client.info("master_replid2").starts_with("4a1c"),
+            !has_gap,
+            "{base:?} {first:?}"
+        );
+        assert_eq!(server.dir.log().contains("The AOF lacks data"), has_gap);
+    }
+}
+
 #[test]
 fn the_first_aof_format_loads_with_its_replication_offset() {
     let dir = TestDir::new();
     fs::create_dir(dir.file("appendonlydir")).expect("a directory");
-    let manifest = "file appendonly.aof.7.incr.aof seq 7 type i\n";
+    let manifest = "file appendonly.aof.7.base.rdb seq 7 type b\n\
+                    file appendonly.aof.7.incr.aof seq 7 type i\n";
+    fs::write(part(&dir, "7.base.rdb"), EMPTY_RDB).expect("a base");
     fs::write(part(&dir, "manifest"), manifest).expect("a manifest");
     fs::write(part(&dir, "7.incr.aof"), FIRST).expect("an increment");
     let server = start(dir, &[]);

@@ -1,6 +1,7 @@
 //! Persistence: RDB save points and status, the AOF, and loading files.
 
 pub(crate) mod aof;
+mod aof_gaps;
 mod aof_replay;
 mod empty_dump;
 mod load_error;
@@ -44,6 +45,8 @@ pub(crate) struct Persistence {
     dir_checks: aof::DirChecks,
     /// The AOF file that was found truncated at startup.
     torn: Option<TruncatedFile>,
+    /// Data was missing from the middle of the AOF that was loaded.
+    has_gap: bool,
     loading: Option<Loading>,
     /// Files that could not be loaded. The startup counts as loading until they are renamed.
     damage: Option<SetAside>,
@@ -77,6 +80,7 @@ impl Default for Persistence {
             aof: aof::Aof::default(),
             dir_checks: aof::DirChecks::default(),
             torn: None,
+            has_gap: false,
             loading: None,
             damage: None,
             startup_file: None,
@@ -136,6 +140,10 @@ impl Persistence {
     #[inline]
     pub(crate) fn empty_dumps(&mut self) -> &mut EmptyDumps {
         &mut self.empty_dumps
+    }
+
+    pub(crate) fn has_gap(&self) -> bool {
+        self.has_gap
     }
 
     pub(crate) fn damage(&self) -> Option<&SetAside> {
@@ -211,6 +219,7 @@ impl Persistence {
     /// Records the sizes and any truncation found by a finished load.
     pub(crate) fn loaded_from(&mut self, loading: &mut Loading) {
         self.torn = loading.take_truncated();
+        self.has_gap = loading.gap().is_some();
         if let LoadSource::Aof { .. } = loading.source() {
             self.aof.loaded(loading.sizes());
         }

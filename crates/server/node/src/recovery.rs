@@ -204,6 +204,11 @@ impl Recovery {
         authority::restart::classify(self.mode, self.disk.shutdown(self.loaded), files)
     }
 
+    /// Whether the loaded AOF ends before the offset at which it was closed.
+    pub(crate) fn is_aof_truncated(&self) -> bool {
+        self.disk.is_aof_truncated
+    }
+
     /// Whether the loaded file is as the previous process left it.
     pub(crate) fn is_unchanged(&self) -> bool {
         self.loaded.is_some_and(|file| self.disk.was_unchanged(file))

@@ -7,12 +7,16 @@ use std::fs;
 use std::path::PathBuf;
 use testkit::{Outcome, Server, wait_until};
 
-/// Replaces the content of the last AOF file with this suffix, and returns the file's path.
-fn damage_aof(server: &Server, suffix: &str) -> PathBuf {
+fn last_aof_file(server: &Server, suffix: &str) -> PathBuf {
     let files = fs::read_dir(server.dir.file("appendonlydir")).expect("the AOF's directory");
     let paths = files.map(|file| file.expect("a file").path());
     let last = paths.filter(|path| path.to_string_lossy().ends_with(suffix)).max();
-    let path = last.expect("such a file");
+    last.expect("such a file")
+}
+
+/// Replaces the content of the last AOF file with this suffix, and returns the file's path.
+fn damage_aof(server: &Server, suffix: &str) -> PathBuf {
+    let path = last_aof_file(server, suffix);
     fs::write(&path, "*3\r\n$3\r\nSET\r\n$5\r\nstray\r\n$1\r\n1\r\ndamage\r\n")
         .expect("it is written");
     path
@@ -79,6 +83,32 @@ fn a_damaged_aof_is_renamed_only_once_another_copy_is_serving() {
 }
 
 #[test]
+fn a_server_with_an_emptied_aof_file_is_out_of_sync() {
+    for suffix in [".base.rdb", ".incr.aof"] {
+        let mut set = Deployment::start(3, DURABLE);
+        let damaged = set.primary();
+        let port = set.servers[damaged].port;
+        expect(port, "SET in-base 1", "OK");
+        expect(port, "BGREWRITEAOF", "Background");
+        set.servers[damaged].dir.wait_for_log("AOF rewrite finished");
+        expect(port, "SET in-increment 1", "OK");
+        set.servers.iter().for_each(|server| server.process.signal(Signal::TERM));
+        for server in &mut set.servers {
+            assert!(server.process.wait().success());
+        }
+        fs::write(last_aof_file(&set.servers[damaged], suffix), "").expect("it is written");
+
+        set.servers[damaged].respawn().expect("it starts");
+        set.servers[damaged].dir.wait_for_log("may lack acknowledged writes");
+        (1..3).for_each(|step| set.servers[(damaged + step) % 3].restart());
+        set.settle();
+        for server in &set.servers {
+            expect(server.port, "INFO keyspace", "db0:keys=2");
+        }
+    }
+}
+
+#[test]
 fn a_server_with_a_damaged_state_file_starts_empty_once_the_others_serve() {
     let cluster = "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 2";
     for (topology, is_nodes_conf) in [("", false), (cluster, false), (cluster, true)] {
@@ -96,6 +126,7 @@ fn a_server_with_a_damaged_state_file_starts_empty_once_the_others_serve() {
 
         server.respawn().expect("it starts");
         server.dir.wait_for_log(&format!("'{name}' is damaged"));
+        server.dir.wait_for_log("Still waiting for the other servers: 127.0.0.1");
         server.process.signal(Signal::TERM);
         assert!(server.process.wait().success());
         assert_eq!(renamed_files(server), [""; 0]);

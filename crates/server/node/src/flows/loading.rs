@@ -118,6 +118,10 @@ impl Node {
                 if let Some(asked) = self.files.take_reloading() {
                     return self.reloaded(asked, out);
                 }
+                if let Some(gap) = loading.gap() {
+                    let next = "A replica needs a full resync. Otherwise restore the file";
+                    out.log(Level::Warning, format_args!("The AOF lacks data: {gap}. {next}"));
+                }
                 self.files.loaded_from(&mut loading);
                 let dump = loading.source() == LoadSource::Dump;
                 self.recovery.note_loaded(if dump { DataFile::Rdb } else { DataFile::Aof });

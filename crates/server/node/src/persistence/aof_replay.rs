@@ -4,6 +4,7 @@
 //! file may be longer than the data that reached the disk, and then ends in zeros.
 
 use super::aof::offset_annotation;
+use super::aof_gaps::FileHead;
 use super::repl_info::SavedReplInfo;
 use crate::replica::{CommandEnd, CommandSink, StreamDecoder, sink_fn};
 use std::sync::Arc;
@@ -33,6 +34,9 @@ pub(super) struct AofReplay {
     annotation: Option<(SavedReplInfo, u64)>,
     /// The number of a `#RESTORE` annotation that no command follows.
     restore: Option<u64>,
+    head: FileHead,
+    /// A command other than SELECT has ended the head.
+    has_commands: bool,
     /// The database selected last.
     db: Option<u32>,
     /// The data after the last complete command is invalid.
@@ -47,6 +51,8 @@ struct Checked<'r> {
     at: u64,
     repl_position: &'r mut Option<(SavedReplInfo, u64)>,
     restore: &'r mut Option<u64>,
+    head: &'r mut FileHead,
+    has_commands: &'r mut bool,
     db: &'r mut Option<u32>,
     /// The end of the last complete command or transaction in `bytes`.
     whole: usize,
@@ -66,14 +72,21 @@ impl CommandSink for &mut Checked<'_> {
             return;
         }
         if !line {
-            (*self.db, *self.restore) = (selected(args).or(*self.db), None);
+            let db = selected(args);
+            *self.has_commands |= db.is_none();
+            (*self.db, *self.restore) = (db.or(*self.db), None);
             self.to.apply(args, bodies, command_end);
             self.exact = self.to.may_continue();
             if !self.exact {
                 return;
             }
         } else if let Some(origin) = offset_annotation::parse(args) {
+            if !*self.has_commands {
+                self.head.offset = self.head.offset.or(origin.offset);
+            }
             *self.repl_position = Some((origin, self.at + command_end.end as u64));
+        } else if let Some(len) = offset_annotation::parse_previous(args) {
+            self.head.previous_len = Some(len);
         } else if let Some(id) = args[0].strip_prefix(RESTORE_ANNOTATION.as_bytes()) {
             *self.restore = number::parse_u64(id);
             // The line is not part of the replication stream.
@@ -113,6 +126,8 @@ impl AofReplay {
                 at: self.at,
                 repl_position: &mut self.annotation,
                 restore: &mut self.restore,
+                head: &mut self.head,
+                has_commands: &mut self.has_commands,
                 db: &mut self.db,
                 whole: 0,
                 exact: true,
@@ -200,6 +215,10 @@ impl AofReplay {
     pub(super) fn origin(&self) -> Option<SavedReplInfo> {
         let (origin, from) = self.annotation?;
         Some(origin.after(self.valid_len.saturating_sub(from)).selecting(self.db))
+    }
+
+    pub(super) fn head(&self) -> FileHead {
+        self.head
     }
 
     /// Identifies the deliberate truncation with which the file ends, if it does.

@@ -4,6 +4,7 @@
 //! AOF commands are returned to the node, which executes them.
 
 use super::SavedReplInfo;
+use super::aof_gaps::GapCheck;
 use super::aof_replay::{AofReplay, FileEnd};
 use super::load_error::{LoadFailure, RejectedCommand};
 use super::rdb_parser::{Chunk, Parsed, RdbParser};
@@ -79,6 +80,7 @@ pub(crate) struct Loading {
     loader: Loader,
     origin: SavedReplInfo,
     torn: Option<TruncatedFile>,
+    gaps: GapCheck,
     /// Expired keys that a primary skipped since this was last taken. Its replicas may still have
     /// them.
     expired_keys: Vec<(u32, Vec<u8>)>,
@@ -149,6 +151,7 @@ impl Loading {
             loader: Loader::new(options),
             origin: SavedReplInfo::default(),
             torn: None,
+            gaps: GapCheck::default(),
             expired_keys: Vec::new(),
             since,
             throttled: false,
@@ -168,7 +171,12 @@ impl Loading {
 
     /// Returns the replication ID and offset of the data read so far.
     pub(crate) fn origin(&self) -> SavedReplInfo {
-        self.origin
+        if self.gap().is_some() { SavedReplInfo::default() } else { self.origin }
+    }
+
+    /// Where data is missing from the middle of the AOF, if any is.
+    pub(crate) fn gap(&self) -> Option<&str> {
+        self.gaps.gap()
     }
 
     /// Takes the AOF file that was found truncated, if any.
@@ -255,6 +263,7 @@ impl Loading {
         if matches!(self.part.format, Format::Unknown) {
             let leads = matches!(self.source, LoadSource::Aof { .. });
             self.part.format = if is_snapshot(bytes) {
+                self.gaps.add_snapshot();
                 Format::Snapshot(Box::new(RdbParser::new(self.settings.clone(), leads)))
             } else {
                 Format::Commands(Box::default())
@@ -390,6 +399,8 @@ impl Loading {
             self.origin = origin.in_term(self.origin.term);
         }
         self.origin.restore = replay.restore();
+        let len = self.sizes.read - self.part.before;
+        self.gaps.add_commands(&self.part.path, len, replay.head(), replay.origin().is_some());
         let lenient = matches!(self.source, LoadSource::Aof { lenient: true });
         let (path, last) = (&self.part.path, self.parts.is_empty());
         let why = match replay.end() {

@@ -36,6 +36,8 @@ pub(super) struct RecordFile {
     pub(super) wanted: bool,
     /// This process has written the RDB file since the record was last updated.
     pub(super) has_new_dump: bool,
+    /// The AOF ends before the offset of the last clean shutdown.
+    pub(super) is_aof_truncated: bool,
     /// There was a record at startup.
     found: bool,
     /// This process has written one.
@@ -137,10 +139,16 @@ impl RecordFile {
             self.record.history.is_some_and(|history| history.shares(id, offset))
                 && final_offset.is_some_and(|end| offset >= end)
         };
-        if self.shutdown(Some(file)) == Shutdown::Saved && position.is_some_and(has_every_write) {
+        if self.shutdown(Some(file)) != Shutdown::Saved {
+            return;
+        }
+        if position.is_some_and(has_every_write) {
             self.unchanged[file as usize] = true;
             self.take_external(file);
         }
+        // The version of an AOF is that of its manifest, which a truncation does not change.
+        let loaded_offset = position.map_or(0, |(_, offset)| offset);
+        self.is_aof_truncated = file == DataFile::Aof && final_offset > Some(loaded_offset);
     }
 
     /// Returns whether the operator supplied the file, and clears that flag.

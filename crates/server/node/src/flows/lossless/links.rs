@@ -107,16 +107,17 @@ impl Node {
     /// Starts lossless mode, once the data is loaded and classified.
     pub(crate) fn start_lossless(&mut self, now: Now, out: &mut Out) {
         let start = self.recovery.startup_data();
-        let is_complete = self.statistics.unexpected == 0;
+        let is_complete = self.statistics.unexpected == 0 && !self.files.has_gap();
         // The restart record lags behind an AOF rewrite, and the state file behind a failover.
         let loaded_id = self.stream.restored_position().map(|(id, _)| id);
         let is_own = self.recovery.is_unchanged()
             || loaded_id.is_some_and(|id| self.lossless.was_stored_with(id));
         let is_aof =
             self.recovery.loaded() == Some(DataFile::Aof) && start != StartupData::Restored;
+        let has_all_writes = is_complete && !self.recovery.is_aof_truncated();
         let data = LoadedData {
-            is_clean: is_complete && start == StartupData::Clean,
-            is_intact_aof: is_complete && is_aof && is_own,
+            is_clean: has_all_writes && start == StartupData::Clean,
+            is_intact_aof: has_all_writes && is_aof && is_own,
         };
         if self.lossless.is_enrolled() && !is_complete {
             // Only a full resync makes this a copy of the shard's data again.

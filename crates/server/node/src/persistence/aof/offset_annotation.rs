@@ -12,6 +12,8 @@ use wire::number;
 use wire::request::encode;
 
 const PREFIX: &[u8] = b"#HISTORY:";
+/// Begins the line with the length of the previous incremental file, which shows its truncation.
+const PREVIOUS: &str = "#PREVIOUS:";
 
 /// Formats the annotation for replication offset `at`.
 pub(super) fn line(stream: &ReplicationStream, at: u64, db: u32) -> String {
@@ -43,4 +45,14 @@ pub(crate) fn parse(words: &[&[u8]]) -> Option<SavedReplInfo> {
     let id = ReplicationId::parse(name.strip_prefix(PREFIX)?);
     let db = number::parse_u64(db).and_then(|db| u32::try_from(db).ok());
     Some(SavedReplInfo::new(id, number::parse_u64(position)?, db?))
+}
+
+/// Formats the line that begins the incremental file after one of `len` bytes.
+pub(super) fn previous_line(len: u64) -> String {
+    format!("{PREVIOUS}{len}\r\n")
+}
+
+/// Parses the words of that line. Returns `None` for any other line.
+pub(crate) fn parse_previous(words: &[&[u8]]) -> Option<u64> {
+    number::parse_u64(words.first()?.strip_prefix(PREVIOUS.as_bytes())?)
 }

@@ -19,6 +19,8 @@ pub(super) struct AofWriter {
     file: FileId,
     /// Its length.
     size: u64,
+    /// The length of the file before it, until an annotation has stated that.
+    previous_size: Option<u64>,
     /// The replication offset written so far, and the database that the stream has selected there
     /// and will not select again.
     offset: u64,
@@ -102,6 +104,7 @@ impl AofWriter {
         AofWriter {
             file,
             size,
+            previous_size: None,
             offset: 0,
             db: None,
             replication_id: None,
@@ -124,7 +127,7 @@ impl AofWriter {
         let old = std::mem::replace(&mut self.file, file);
         self.retired = Some((old, self.end()));
         self.switch_after = None;
-        self.size = 0;
+        self.previous_size = Some(std::mem::take(&mut self.size));
     }
 
     /// Closes the files.
@@ -242,6 +245,9 @@ impl AofWriter {
         if let Some(second) = second.filter(|second| *second > self.second) {
             self.second = second;
             head.extend_from_slice(format!("#TS:{second}\r\n").as_bytes());
+        }
+        if let Some(size) = self.previous_size.take().filter(|_| stream.was_synced()) {
+            head.extend_from_slice(offset_annotation::previous_line(size).as_bytes());
         }
         if let Some(db) = self.db.take() {
             encode::<[u8]>(&[b"SELECT", db.to_string().as_bytes()], &mut head);
