@@ -101,6 +101,24 @@ impl Deployment {
 }
 
 #[test]
+fn a_cluster_that_has_lost_its_only_shard_gives_all_slots_to_one_spare() {
+    let one_shard = "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 1";
+    let mut cluster = Deployment::start(4, one_shard);
+    let spares = cluster.with_role("spare");
+    let lost = cluster.kill_all_but(&spares);
+    cluster.replace(&lost);
+    wait_until("they have joined", || cluster.with_role("spare").len() == 4);
+
+    let fix = "cluster fix --yes --fix-with-unreachable-masters";
+    let output = cluster.expect_tool(fix, spares[0], "Covering slot");
+    let mut owners =
+        output.lines().filter_map(|line| line.split_once(" with ")).map(|parts| parts.1);
+    let owner = owners.next_back().expect("an owner");
+    assert_eq!(output.matches(&format!(" with {owner}")).count(), 16384);
+    expect(cluster.proxy(spares[0]), "MSET a 1 b 2 c 3", "OK");
+}
+
+#[test]
 fn the_only_survivor_is_adopted_beside_empty_replacements() {
     for (role, missing) in [("primary", "nothing, unless"), ("replica", "the writes after")] {
         let mut set = Deployment::start(3, "");

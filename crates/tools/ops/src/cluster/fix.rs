@@ -184,16 +184,18 @@ fn without_spares(
     topology: &Topology,
     keys: &BTreeMap<u16, fix::KeyCounts>,
 ) -> Result<Topology> {
-    let info = match topology.nodes().find(|node| !node.slots.is_empty()) {
-        Some(owner) => cx.session.optional_info(&owner.address(), "deployment")?,
-        None => None,
+    // If no node has slots, one of the spares has to take them all.
+    let Some(first) = topology.primaries().min_by_key(|node| node.slots.is_empty()) else {
+        return Ok(topology.clone());
     };
+    let info = cx.session.optional_info(&first.address(), "deployment")?;
     let is_declared = info.is_some_and(|info| info.field("deployment_name").is_some());
     let has_keys =
         |id: &str| keys.values().any(|counts| counts.get(id).is_some_and(|count| *count > 0));
     let mut eligible = topology.clone();
     eligible.members.retain(|member| {
-        !is_declared || !member.node.slots.is_empty() || has_keys(&member.node.id)
+        let node = &member.node;
+        !is_declared || node.id == first.id || !node.slots.is_empty() || has_keys(&node.id)
     });
     Ok(eligible)
 }
