@@ -2,6 +2,7 @@
 
 use super::identity::{DURABLE, cut_power};
 use super::{Deployment, expect, query, tool};
+use crate::support::metrics::get;
 use rustix::process::Signal;
 use std::fs;
 use std::path::PathBuf;
@@ -51,6 +52,32 @@ fn a_primary_that_cannot_save_is_replaced_and_named_and_exits_on_sigterm() {
 
     set.servers[old].process.signal(Signal::TERM);
     assert!(set.servers[old].process.wait().success());
+}
+
+#[test]
+fn the_primary_stays_ready_if_no_node_can_save_nodes_conf() {
+    let directives = "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 2";
+    let mut cluster = Deployment::declare(3, directives);
+    let metrics_ports = [3, 4, 5].map(|offset| cluster.first + offset);
+    for port in metrics_ports {
+        cluster.add(&format!("metrics-port {port}"));
+    }
+    cluster.settle();
+    for server in &cluster.servers {
+        let path = server.dir.file("nodes.conf");
+        wait_until("the directory exists", || {
+            fs::remove_file(&path).is_err() && fs::create_dir(&path).is_ok()
+        });
+    }
+    // The primary is last, so that no replica is healthier at any time.
+    let primary = cluster.primary();
+    for step in 1..=3 {
+        let port = cluster.servers[(primary + step) % 3].port;
+        expect(port, "CONFIG SET cluster-node-timeout 20000", "OK");
+        expect(port, "INFO", "unsaved_state_files:cluster");
+    }
+    expect(cluster.servers[primary].port, "SET a 1", "OK");
+    assert_eq!(get(metrics_ports[primary], "/readyz"), Some((200, "ok\n".into())));
 }
 
 #[test]
