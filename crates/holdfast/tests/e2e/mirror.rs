@@ -184,6 +184,9 @@ fn a_target_that_would_evict_keys_is_promoted_only_on_request() {
     assert!(mirror(&["promote", &to], 1).contains("would evict keys"));
     source.client().ok("SET still-writable 1");
     assert_eq!(target.client().number("evicted_keys"), 0);
+    // The target will evict most keys at once, which must not hide that the copy was complete.
+    target.client().ok("CONFIG SET maxmemory 4mb maxmemory-policy allkeys-random");
+    target.client().ok("CONFIG SET maxmemory-eviction-tenacity 100");
     mirror(&["switch", &from, &to, "--ignore-maxmemory"], 0);
 }
 

@@ -4,6 +4,7 @@ use super::checkpoints::{self, Checkpoint, Status};
 use crate::primaries::{Primaries, Primary, SURVEY_WAIT, Seed};
 use crate::{Error, Result, memory};
 use client::Connector;
+use client::info::Info;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -31,9 +32,8 @@ impl Eviction {
         for primary in target.all.iter().filter(|primary| primary.is_standby()) {
             let info = &primary.reading.info;
             let used = memory::in_use(info);
-            let evicts = info.field("maxmemory_policy") != Some("noeviction");
-            let exceeded = memory::limit(info).filter(|limit| used > limit + limit / 16);
-            if let Some(limit) = exceeded.filter(|_| evicts && !self.ignore_maxmemory) {
+            let exceeded = eviction_limit(info).filter(|limit| used > limit + limit / 16);
+            if let Some(limit) = exceeded.filter(|_| !self.ignore_maxmemory) {
                 return Err(Error::refused(format_args!(
                     "{} would evict keys: it has {} of data, and a maxmemory of {}. Raise that \
                      on the target's servers, or add --ignore-maxmemory",
@@ -45,6 +45,11 @@ impl Eviction {
         }
         Ok(())
     }
+}
+
+/// The `maxmemory` above which a server evicts keys.
+fn eviction_limit(info: &Info) -> Option<u64> {
+    memory::limit(info).filter(|_| info.field("maxmemory_policy") != Some("noeviction"))
 }
 
 pub(super) fn promote(seed: &Seed, force: bool, eviction: Eviction) -> Result<()> {
@@ -281,12 +286,31 @@ impl<'s> TargetSite<'s> {
         Err(Error::refused("the target has not caught up in 30 s. Is the mirror running?"))
     }
 
+    /// Sends a command to the primaries that evict keys. A user may lack the permission for it, and
+    /// can still promote the target, so errors are ignored.
+    fn send_to_caches(&self, command: &[&str]) {
+        let primaries =
+            self.primaries.deployment.nodes.iter().filter(|node| node.role == Role::Primary);
+        for node in primaries {
+            let is_cache =
+                node.reading().is_some_and(|reading| eviction_limit(&reading.info).is_some());
+            if is_cache && let Ok(mut connection) = self.connector.connect(node.endpoint()) {
+                let _ = connection.query(command);
+            }
+        }
+    }
+
     /// Lets the target accept writes, and returns its final status if its data is complete. An
     /// interrupted promotion can be repeated, because the status is deleted last.
     fn promote(&mut self) -> Result<Option<Status>> {
+        // A promoted target could evict the checkpoints, but evicts nothing during a pause.
+        let pause = PROMOTION_TIME.as_millis().to_string();
+        self.send_to_caches(&["CLIENT", "PAUSE", &pause, "WRITE"]);
         // This also disconnects the mirror.
-        set_standby(&self.primaries.deployment, self.connector, "no")?;
-        let mut status = self.complete_copy()?;
+        let changed = set_standby(&self.primaries.deployment, self.connector, "no");
+        let status = changed.and_then(|()| self.complete_copy());
+        self.send_to_caches(&["CLIENT", "UNPAUSE"]);
+        let mut status = status?;
         if let Some(status) = &mut status {
             status.is_promoted = true;
             status.write(&mut self.connections)?;
