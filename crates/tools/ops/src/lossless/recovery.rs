@@ -83,19 +83,25 @@ impl Recovery<'_> {
         for line in report::lines(&shown) {
             (self.report)(&line);
         }
-        let is_applied = !shown.plan.steps.is_empty() && !self.options.dry_run;
+        let mut is_applied = !shown.plan.steps.is_empty() && !self.options.dry_run;
         if is_applied {
             self.check_support(&shown)?;
             let proof = self.confirm()?;
             // The operator may have taken minutes, in which a better copy may have returned.
             let current = self.plan(survey()?, nonce)?;
-            if current.essence() != shown.essence() {
+            if current.plan.steps.is_empty() && current.plan.shards.is_empty() {
+                // The election that an interrupted run had begun may have ended meanwhile.
+                (self.report)("Nothing was changed, because no shard is down any longer.");
+                self.await_kept_copies(&current)?;
+                is_applied = false;
+            } else if current.essence() == shown.essence() {
+                self.execute(&current, &proof)?;
+                self.include_newcomers(&self.plan(survey()?, nonce)?, &proof)?;
+            } else {
                 let text = "Nothing was changed, because the deployment has changed since the \
                             plan was made. Run the command again.";
                 return Err(Error::Refused(text.into()));
             }
-            self.execute(&current, &proof)?;
-            self.include_newcomers(&self.plan(survey()?, nonce)?, &proof)?;
         } else if !self.options.dry_run && shown.plan.shards.is_empty() {
             self.await_kept_copies(&shown)?;
         }
