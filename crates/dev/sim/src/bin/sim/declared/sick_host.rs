@@ -136,7 +136,11 @@ impl Site {
             self.start(0, number);
         }
         self.sets[0].progress.borrow_mut().is_hurried = false;
-        // The manager postpones optional steps for minutes after a server has often been absent.
+        self.await_postponed_steps()
+    }
+
+    /// The manager postpones optional steps for minutes after a server has often been absent.
+    pub(super) fn await_postponed_steps(&mut self) -> Outcome<()> {
         let is_postponing =
             |site: &Site| describe(&site.sets[0], &site.world).contains("come or gone");
         let end = self.world.time() + LONGEST_POSTPONEMENT.0;

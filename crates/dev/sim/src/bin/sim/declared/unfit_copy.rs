@@ -50,7 +50,7 @@ impl Site {
         if victim != Victim::All && paused > LONGEST_PAUSE {
             return Err(format!("writes have paused for {} ms", paused.as_millis()));
         }
-        Ok(())
+        self.await_postponed_steps()
     }
 
     fn kill(&mut self, number: usize) {
@@ -99,6 +99,6 @@ impl Site {
         }
         self.world.set_memory(process, 0);
         self.start(0, primary);
-        Ok(())
+        self.await_postponed_steps()
     }
 }
