@@ -59,6 +59,15 @@ struct Situation {
 }
 
 impl Situation {
+    /// Whether no shard of an earlier plan is down any longer. A shard whose servers have stopped
+    /// answering is in no plan either, so each copy that was to be kept must have answered.
+    fn has_recovered_since(&self, earlier: &Situation) -> bool {
+        let mut kept = earlier.plan.shards.iter().map(|shard| &earlier.servers[shard.chosen].name);
+        self.plan.steps.is_empty()
+            && self.plan.shards.is_empty()
+            && kept.all(|name| self.servers.iter().any(|server| server.name == *name))
+    }
+
     /// What the operator confirms: the commands, and the servers that get none.
     fn essence(&self) -> impl PartialEq + use<> {
         let name = |index: &usize| self.servers[*index].name.clone();
@@ -89,7 +98,7 @@ impl Recovery<'_> {
             let proof = self.confirm()?;
             // The operator may have taken minutes, in which a better copy may have returned.
             let current = self.plan(survey()?, nonce)?;
-            if current.plan.steps.is_empty() && current.plan.shards.is_empty() {
+            if current.has_recovered_since(&shown) {
                 // The election that an interrupted run had begun may have ended meanwhile.
                 (self.report)("Nothing was changed, because no shard is down any longer.");
                 self.await_kept_copies(&current)?;
