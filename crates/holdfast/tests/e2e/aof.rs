@@ -230,6 +230,76 @@ fn an_aof_with_a_gap_loads_without_its_replication_offset() {
     }
 }
 
+/// Starts a primary with a replica, and returns both once the replica is in sync.
+fn replicated(dir: TestDir, more: &[&str]) -> (Server, Server) {
+    let primary = start(dir, &[&["--repl-diskless-sync-delay", "0"], more].concat());
+    let replica = Server::with(&["--replicaof", &format!("127.0.0.1 {}", primary.port)]);
+    linked(&replica);
+    (primary, replica)
+}
+
+/// Starts a server after `file` has been cut before its last SET, and returns its log.
+fn log_after_cut(dir: TestDir, file: &str) -> String {
+    let text = fs::read_to_string(part(&dir, file)).expect("the file");
+    let end = text.rfind("*3\r\n$3\r\nSET").expect("a SET");
+    fs::write(part(&dir, file), &text[..end]).expect("it is written");
+    start(dir, &[]).dir.log()
+}
+
+#[test]
+fn a_truncated_base_file_of_commands_is_noticed_without_a_later_write() {
+    let (primary, _replica) = replicated(TestDir::new(), &["--aof-use-rdb-preamble", "no"]);
+    write(&mut primary.client(), 1);
+    rewrite(&mut primary.client());
+    let dir = primary.stop(Signal::KILL).1;
+    fs::write(part(&dir, "2.incr.aof"), "").expect("it is written");
+    assert!(log_after_cut(dir, "2.base.aof").contains("2.base.aof is truncated"));
+}
+
+#[test]
+fn a_truncation_is_noticed_in_earlier_files_that_another_server_wrote() {
+    for cut in ["1.base.aof", "1.incr.aof"] {
+        let dir = TestDir::new();
+        fs::create_dir(dir.file("appendonlydir")).expect("a directory");
+        let manifest = "file appendonly.aof.1.base.aof seq 1 type b\n\
+                        file appendonly.aof.1.incr.aof seq 1 type i\n\
+                        file appendonly.aof.2.incr.aof seq 2 type i\n";
+        fs::write(part(&dir, "manifest"), manifest).expect("a manifest");
+        for file in ["1.base.aof", "1.incr.aof", "2.incr.aof"] {
+            fs::write(part(&dir, file), requests(["SET a 1", "SET b 2"])).expect("a file");
+        }
+        let (primary, _replica) = replicated(dir, &[]);
+        write(&mut primary.client(), 1);
+        let intact = start(primary.stop(Signal::KILL).1, &[]);
+        assert!(!intact.dir.log().contains("lacks data"));
+        let log = log_after_cut(intact.stop(Signal::KILL).1, cut);
+        assert!(log.contains("2.incr.aof is truncated"), "{log}");
+    }
+}
+
+#[test]
+fn checksums_hold_across_restarts_and_an_aof_that_was_edited_still_loads() {
+    let mut dir = TestDir::new();
+    for (round, stop) in (1..).zip([Signal::KILL, Signal::TERM, Signal::KILL, Signal::TERM]) {
+        let (primary, _replica) = replicated(dir, &["--aof-timestamp-enabled", "yes"]);
+        write(&mut primary.client(), round);
+        primary.client().line("PUBLISH channel message");
+        primary.client().line("WAITAOF 1 0 0");
+        dir = primary.stop(stop).1;
+    }
+    let (primary, _replica) = replicated(dir, &[]);
+    assert_eq!(primary.client().line("FLUSHALL"), "+OK");
+    let dir = primary.stop(Signal::TERM).1;
+    assert!(!dir.log().contains("lacks data"), "{}", dir.log());
+
+    let text = fs::read_to_string(part(&dir, "1.incr.aof")).expect("the file");
+    let edited = text.replace("*1\r\n$8\r\nFLUSHALL\r\n", "");
+    fs::write(part(&dir, "1.incr.aof"), edited).expect("it is written");
+    let server = start(dir, &[]);
+    check(&mut server.client(), 4);
+    assert!(server.dir.log().contains("1.incr.aof has changed between offsets"));
+}
+
 #[test]
 fn the_first_aof_format_loads_with_its_replication_offset() {
     let dir = TestDir::new();

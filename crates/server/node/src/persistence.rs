@@ -1,6 +1,7 @@
 //! Persistence: RDB save points and status, the AOF, and loading files.
 
 pub(crate) mod aof;
+mod aof_annotations;
 mod aof_gaps;
 mod aof_replay;
 mod empty_dump;
@@ -221,7 +222,7 @@ impl Persistence {
         self.torn = loading.take_truncated();
         self.has_gap = loading.gap().is_some();
         if let LoadSource::Aof { .. } = loading.source() {
-            self.aof.loaded(loading.sizes());
+            self.aof.loaded(loading.sizes(), loading.earlier_size());
         }
     }
 

@@ -4,6 +4,7 @@
 //! lists them in order. This module does no I/O and reads no clock.
 
 pub mod check;
+pub mod checksum;
 mod encoder;
 mod manifest;
 mod stream;

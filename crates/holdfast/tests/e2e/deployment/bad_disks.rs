@@ -109,29 +109,50 @@ fn a_damaged_aof_is_renamed_only_once_another_copy_is_serving() {
     }
 }
 
-#[test]
-fn a_server_with_an_emptied_aof_file_is_out_of_sync() {
-    for suffix in [".base.rdb", ".incr.aof"] {
-        let mut set = Deployment::start(3, DURABLE);
-        let damaged = set.primary();
-        let port = set.servers[damaged].port;
-        expect(port, "SET in-base 1", "OK");
-        expect(port, "BGREWRITEAOF", "Background");
-        set.servers[damaged].dir.wait_for_log("AOF rewrite finished");
-        expect(port, "SET in-increment 1", "OK");
+/// Stops a replica set, changes an AOF file of its primary in a way that still loads, and expects
+/// the data of the other copies to win.
+fn aof_damage_is_repaired(suffix: &str, is_crash: bool, damage: fn(&str) -> String) {
+    let preamble = if suffix == ".base.aof" { "no" } else { "yes" };
+    let mut set = Deployment::start(3, &format!("{DURABLE}\naof-use-rdb-preamble {preamble}"));
+    let damaged = set.primary();
+    let port = set.servers[damaged].port;
+    expect(port, "SET in-base right", "OK");
+    expect(port, "BGREWRITEAOF", "Background");
+    set.servers[damaged].dir.wait_for_log("AOF rewrite finished");
+    expect(port, "SET in-increment right", "OK");
+    if is_crash {
+        cut_power(&mut set);
+    } else {
         set.servers.iter().for_each(|server| server.process.signal(Signal::TERM));
         for server in &mut set.servers {
             assert!(server.process.wait().success());
         }
-        fs::write(last_aof_file(&set.servers[damaged], suffix), "").expect("it is written");
+    }
+    let path = last_aof_file(&set.servers[damaged], suffix);
+    let content = fs::read(&path).expect("the file");
+    fs::write(path, damage(&String::from_utf8_lossy(&content))).expect("it is written");
 
-        set.servers[damaged].respawn().expect("it starts");
-        set.servers[damaged].dir.wait_for_log("may lack acknowledged writes");
-        (1..3).for_each(|step| set.servers[(damaged + step) % 3].restart());
-        set.settle();
-        for server in &set.servers {
-            expect(server.port, "INFO keyspace", "db0:keys=2");
-        }
+    set.servers[damaged].respawn().expect("it starts");
+    set.servers[damaged].dir.wait_for_log("may lack acknowledged writes");
+    (1..3).for_each(|step| set.servers[(damaged + step) % 3].restart());
+    set.settle();
+    for server in &set.servers {
+        expect(server.port, "GET in-base", "right");
+        expect(server.port, "GET in-increment", "right");
+    }
+}
+
+#[test]
+fn a_server_with_an_emptied_aof_file_is_out_of_sync() {
+    for suffix in [".base.rdb", ".base.aof", ".incr.aof"] {
+        aof_damage_is_repaired(suffix, false, |_| String::new());
+    }
+}
+
+#[test]
+fn a_server_with_a_changed_value_in_its_aof_is_out_of_sync() {
+    for (suffix, is_crash) in [(".incr.aof", true), (".incr.aof", false), (".base.aof", true)] {
+        aof_damage_is_repaired(suffix, is_crash, |text| text.replace("right", "wrong"));
     }
 }
 

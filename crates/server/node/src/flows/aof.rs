@@ -167,7 +167,7 @@ impl Node {
             db = self.selected_before();
         }
         let config = &self.config.aof;
-        if let Some(path) = self.files.aof_mut().begin_base(config, &self.stream, db, now) {
+        if let Some(path) = self.files.aof_mut().begin_base(config, &self.stream, db, now, out) {
             self.start_base(path, now, out);
             if self.role.is_replicating() {
                 self.log_replicated_scripts();

@@ -10,6 +10,7 @@
 //! never trusted again: writes are rejected until a new base file holds the whole dataset.
 
 mod backpressure;
+mod checksums;
 mod dir_check;
 mod discovery;
 mod info;
@@ -55,6 +56,8 @@ pub(crate) struct Aof {
     rewrites: RewriteStats,
     /// Bytes in the base file and in finished incremental files.
     size_before: u64,
+    /// Bytes of commands that were loaded from the files before the last incremental one.
+    loaded_earlier: u64,
     /// The total size after the last rewrite, or at startup.
     size_after_rewrite: u64,
     /// The manifest may have been replaced since this was last taken.
@@ -241,7 +244,8 @@ impl Aof {
 /// Size accounting.
 impl Aof {
     /// Records the sizes of the loaded files.
-    pub(super) fn loaded(&mut self, sizes: Sizes) {
+    pub(super) fn loaded(&mut self, sizes: Sizes, earlier: u64) {
+        self.loaded_earlier = earlier;
         (self.size_before, self.size_after_rewrite) = (sizes.total, sizes.first);
     }
 }
@@ -309,7 +313,8 @@ impl Aof {
                     Step::Failed(why) => self.open_failed(why, file, result, out),
                     Step::Done(size) => {
                         self.size_before = self.size_before.saturating_sub(size);
-                        self.writer = Some(AofWriter::new(file, size, self.batches, now.mono));
+                        let writer = AofWriter::new(file, size, self.batches, now.mono);
+                        self.writer.insert(writer).set_earlier_size(self.loaded_earlier);
                         self.stage = Stage::On;
                         AofAction::Serve
                     }

@@ -3,12 +3,10 @@
 //! An incomplete tail was being written when the process or host stopped. After a power failure the
 //! file may be longer than the data that reached the disk, and then ends in zeros.
 
-use super::aof::offset_annotation;
-use super::aof_gaps::FileHead;
+use super::aof_annotations::Annotations;
 use super::repl_info::SavedReplInfo;
 use crate::replica::{CommandEnd, CommandSink, StreamDecoder, sink_fn};
 use std::sync::Arc;
-use store::aof::RESTORE_ANNOTATION;
 use wire::number;
 use wire::request::Batch;
 
@@ -30,15 +28,7 @@ pub(super) struct AofReplay {
     want: Option<usize>,
     /// The file offset after the last complete command or transaction.
     valid_len: u64,
-    /// The last `#HISTORY` annotation and the file offset of its end.
-    annotation: Option<(SavedReplInfo, u64)>,
-    /// The number of a `#RESTORE` annotation that no command follows.
-    restore: Option<u64>,
-    head: FileHead,
-    /// A command other than SELECT has ended the head.
-    has_commands: bool,
-    /// The database selected last.
-    db: Option<u32>,
+    annotations: Annotations,
     /// The data after the last complete command is invalid.
     invalid: bool,
 }
@@ -49,11 +39,7 @@ struct Checked<'r> {
     bytes: &'r [u8],
     /// The file offset of `bytes`.
     at: u64,
-    repl_position: &'r mut Option<(SavedReplInfo, u64)>,
-    restore: &'r mut Option<u64>,
-    head: &'r mut FileHead,
-    has_commands: &'r mut bool,
-    db: &'r mut Option<u32>,
+    annotations: &'r mut Annotations,
     /// The end of the last complete command or transaction in `bytes`.
     whole: usize,
     exact: bool,
@@ -71,31 +57,27 @@ impl CommandSink for &mut Checked<'_> {
         if !self.exact {
             return;
         }
-        if !line {
-            let db = selected(args);
-            *self.has_commands |= db.is_none();
-            (*self.db, *self.restore) = (db.or(*self.db), None);
+        if line {
+            self.annotate(args, command_end);
+        } else {
+            self.annotations.add_command(selected(args));
             self.to.apply(args, bodies, command_end);
             self.exact = self.to.may_continue();
             if !self.exact {
                 return;
             }
-        } else if let Some(origin) = offset_annotation::parse(args) {
-            if !*self.has_commands {
-                self.head.offset = self.head.offset.or(origin.offset);
-            }
-            *self.repl_position = Some((origin, self.at + command_end.end as u64));
-        } else if let Some(len) = offset_annotation::parse_previous(args) {
-            self.head.previous_len = Some(len);
-        } else if let Some(id) = args[0].strip_prefix(RESTORE_ANNOTATION.as_bytes()) {
-            *self.restore = number::parse_u64(id);
-            // The line is not part of the replication stream.
-            let len = (args[0].len() + CRLF.len()) as u64;
-            if let Some((_, from)) = &mut self.repl_position {
-                *from += len;
-            }
         }
         self.whole = if command_end.more { self.whole } else { command_end.end };
+    }
+}
+
+impl Checked<'_> {
+    fn annotate(&mut self, words: &[&[u8]], command_end: CommandEnd) {
+        // A line in a transaction takes effect at the end of its EXEC.
+        let len = words.iter().map(|word| word.len() + 1).sum::<usize>() + 1;
+        let start = command_end.end.saturating_sub(if command_end.inline { len } else { 0 });
+        self.annotations.add_bytes(self.at, &self.bytes[..start]);
+        self.annotations.add_line(words, self.at + start as u64..self.at + command_end.end as u64);
     }
 }
 
@@ -124,11 +106,7 @@ impl AofReplay {
                 to: &mut *to,
                 bytes: &self.rest,
                 at: self.at,
-                repl_position: &mut self.annotation,
-                restore: &mut self.restore,
-                head: &mut self.head,
-                has_commands: &mut self.has_commands,
-                db: &mut self.db,
+                annotations: &mut self.annotations,
                 whole: 0,
                 exact: true,
             };
@@ -171,6 +149,7 @@ impl AofReplay {
     }
 
     fn skip(&mut self, len: usize) {
+        self.annotations.add_bytes(self.at, &self.rest[..len]);
         self.rest.drain(..len);
         self.at += len as u64;
     }
@@ -213,17 +192,11 @@ impl AofReplay {
 
     /// Returns the replication ID and offset after the last complete command, if known.
     pub(super) fn origin(&self) -> Option<SavedReplInfo> {
-        let (origin, from) = self.annotation?;
-        Some(origin.after(self.valid_len.saturating_sub(from)).selecting(self.db))
+        self.annotations.origin(self.valid_len)
     }
 
-    pub(super) fn head(&self) -> FileHead {
-        self.head
-    }
-
-    /// Identifies the deliberate truncation with which the file ends, if it does.
-    pub(super) fn restore(&self) -> Option<u64> {
-        self.restore
+    pub(super) fn annotations(&self) -> &Annotations {
+        &self.annotations
     }
 }
 
@@ -305,10 +278,64 @@ mod tests {
         // Written since `7dddeb9b`.
         let file = [b"#HISTORY:? 1000 0\r\n", SET, b"#RESTORE:17\r\n"].concat();
         replay.take(&file, &mut sink_fn(|_, _, _| {}));
-        assert_eq!(replay.restore(), Some(17));
+        assert_eq!(replay.annotations().restore, Some(17));
         assert_eq!(replay.origin().and_then(|origin| origin.offset), Some(1000 + SET.len() as u64));
         replay.take(SET, &mut sink_fn(|_, _, _| {}));
-        assert_eq!(replay.restore(), None);
+        assert_eq!(replay.annotations().restore, None);
+    }
+
+    /// Written since the commit "aof: Add checksums to the files of a replicated server".
+    fn checksummed(value: &[u8]) -> Vec<u8> {
+        let mut file = b"#HISTORY:? 1000 0\r\n".to_vec();
+        let start = file.len();
+        wire::request::encode::<[u8]>(&[b"SET", b"k", value], &mut file);
+        file.extend_from_slice(&[b"*1\r\n$5\r\nMULTI\r\n", SET, b"*1\r\n$4\r\nEXEC\r\n"].concat());
+        let (crc, offset) = (store::rdb::crc64::checksum(&file), 1000 + file.len() - start);
+        let end = format!("#CRC64:{} {crc:016x}\r\n#HISTORY:? {offset} 0\r\n", file.len());
+        [&file, end.as_bytes()].concat()
+    }
+
+    fn replay(file: &[u8], piece: usize) -> AofReplay {
+        let mut replay = AofReplay::default();
+        for piece in file.chunks(piece) {
+            replay.take(piece, &mut sink_fn(|_, _, _| {}));
+        }
+        replay
+    }
+
+    #[test]
+    fn a_checksum_is_verified_however_the_file_is_split() {
+        for (len, piece) in [(5, 1), (5, 7), (5, 1000), (200_000, 1000), (200_000, 300_000)] {
+            let mut file = checksummed(&vec![b'v'; len]);
+            let intact = replay(&file, piece);
+            assert_eq!((intact.end(), &intact.annotations().changed), (FileEnd::Complete, &None));
+            *file.iter_mut().rfind(|byte| **byte == b'v').expect("the value") = b'w';
+            assert!(replay(&file, piece).annotations().changed.is_some(), "{len} {piece}");
+        }
+    }
+
+    #[test]
+    fn a_changed_digit_is_noticed_in_any_line() {
+        let file = checksummed(b"12345");
+        // The last digit is a database, which the replication stream selects again.
+        for at in (0..file.len() - 3).filter(|at| file[*at].is_ascii_digit()) {
+            let mut changed = file.clone();
+            changed[at] ^= 1;
+            let replay = replay(&changed, 1000);
+            let is_flagged = replay.annotations().changed.is_some();
+            // A line that is no longer known as a checksum leaves intact data unverified.
+            let is_name =
+                file[at.saturating_sub(5)..at + 2].windows(5).any(|name| name == b"CRC64");
+            assert!(is_flagged || is_name || replay.end() != FileEnd::Complete, "byte {at}");
+        }
+    }
+
+    #[test]
+    fn a_file_that_ends_with_a_checksum_keeps_its_offset() {
+        let file = checksummed(b"v");
+        let last_line = file.iter().rposition(|byte| *byte == b'#').expect("a line");
+        let offset = |file| replay(file, 1000).origin().and_then(|origin| origin.offset);
+        assert_eq!(offset(&file[..last_line]), offset(&file));
     }
 
     #[test]

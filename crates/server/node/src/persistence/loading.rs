@@ -174,9 +174,14 @@ impl Loading {
         if self.gap().is_some() { SavedReplInfo::default() } else { self.origin }
     }
 
-    /// Where data is missing from the middle of the AOF, if any is.
+    /// Where data is missing from the middle of the AOF or has changed, if anywhere.
     pub(crate) fn gap(&self) -> Option<&str> {
         self.gaps.gap()
+    }
+
+    /// The length of the commands in the AOF files before the last incremental one.
+    pub(super) fn earlier_size(&self) -> u64 {
+        self.gaps.earlier_len()
     }
 
     /// Takes the AOF file that was found truncated, if any.
@@ -398,9 +403,9 @@ impl Loading {
         if let Some(origin) = replay.origin() {
             self.origin = origin.in_term(self.origin.term);
         }
-        self.origin.restore = replay.restore();
+        self.origin.restore = replay.annotations().restore;
         let len = self.sizes.read - self.part.before;
-        self.gaps.add_commands(&self.part.path, len, replay.head(), replay.origin().is_some());
+        self.gaps.add_commands(&self.part.path, len, replay);
         let lenient = matches!(self.source, LoadSource::Aof { lenient: true });
         let (path, last) = (&self.part.path, self.parts.is_empty());
         let why = match replay.end() {

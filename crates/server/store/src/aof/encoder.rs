@@ -1,6 +1,7 @@
 //! Encodes a snapshot as commands, for an AOF base file with `aof-use-rdb-preamble no`. This is the
 //! only format that Redis before version 4 reads.
 
+use super::checksum::Section;
 use crate::functions::Functions;
 use crate::hash::ExpiringRef;
 use crate::intset::Intset;
@@ -26,6 +27,9 @@ pub struct Encoder {
     adding: CommandBuilder,
     /// Trailing annotation lines.
     last: String,
+    /// The bytes so far. Only a file with trailing annotations has a checksum: any other is exactly
+    /// as Redis writes it.
+    section: Option<Section>,
 }
 
 /// A variadic command under construction.
@@ -41,7 +45,9 @@ struct CommandBuilder {
 impl Encoder {
     /// Creates an encoder. `last` holds the trailing `#` annotation lines.
     pub fn new(last: String) -> Self {
-        Encoder { db: None, cursor: Cursor::default(), adding: CommandBuilder::default(), last }
+        let section = (!last.is_empty()).then(Section::default);
+        let (cursor, adding) = (Cursor::default(), CommandBuilder::default());
+        Encoder { db: None, cursor, adding, last, section }
     }
 
     /// Creates an encoder for the link of a slot migration. It splits long strings into several
@@ -53,15 +59,22 @@ impl Encoder {
 
     /// Writes the leading `#` annotation lines and the function libraries.
     pub fn begin(&mut self, lines: &str, functions: &Functions, out: &mut Encoded) {
+        if let Some(section) = &mut self.section {
+            // The first line promises the last one, so that a truncation is noticed.
+            out.tail().extend_from_slice(section.end().as_bytes());
+        }
+        let start = out.mark();
         out.tail().extend_from_slice(lines.as_bytes());
         for text in functions.texts() {
             encode::<[u8]>(&[b"FUNCTION", b"LOAD", text], out.tail());
         }
+        self.add_to_checksum(out.since(start));
     }
 
     /// Encodes about one piece of a batch and returns whether the batch is complete. If not, call
     /// it again with the same batch before any other.
     pub fn records(&mut self, portion: &Records, out: &mut Encoded) -> bool {
+        let start = out.mark();
         let is_complete = self.cursor.advance(portion, out, |record, within, out| {
             if self.db != Some(record.db) {
                 self.db = Some(record.db);
@@ -78,12 +91,24 @@ impl Encoder {
         if self.adding.is_migration && self.db.replace(0) != Some(0) {
             encode(&["SELECT", "0"], out.tail());
         }
+        self.add_to_checksum(out.since(start));
         is_complete
     }
 
     /// Writes the trailing annotations.
     pub fn finish(&mut self, out: &mut Encoded) {
-        out.tail().extend_from_slice(self.last.as_bytes());
+        let Some(section) = &mut self.section else { return };
+        section.update(self.last.as_bytes());
+        // Earlier releases count the replication offset from the last line, so it is repeated.
+        let last_line = self.last.split_inclusive('\n').next_back().unwrap_or_default();
+        out.tail().extend_from_slice([&self.last, &section.end(), last_line].concat().as_bytes());
+    }
+
+    fn add_to_checksum<'a>(&mut self, pieces: impl Iterator<Item = &'a [u8]>) {
+        let Some(section) = &mut self.section else { return };
+        for piece in pieces {
+            section.update(piece);
+        }
     }
 }
 

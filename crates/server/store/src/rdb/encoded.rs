@@ -24,7 +24,7 @@ pub enum Piece {
 
 /// A position in [`Encoded`], valid until bytes are removed.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Mark {
+pub(crate) struct Mark {
     done: usize,
     /// Bytes of the run that was the last.
     tail: usize,
@@ -73,12 +73,12 @@ impl Encoded {
     }
 
     /// Returns the current position.
-    pub(super) fn mark(&self) -> Mark {
+    pub(crate) fn mark(&self) -> Mark {
         Mark { done: self.done.len(), tail: self.tail.len() }
     }
 
     /// Iterates over the pieces written since `mark`.
-    pub(super) fn since(&self, mark: Mark) -> impl Iterator<Item = &[u8]> {
+    pub(crate) fn since(&self, mark: Mark) -> impl Iterator<Item = &[u8]> {
         let mut skip = mark.tail;
         let done = self.done[mark.done..].iter().map(Piece::as_slice);
         done.chain([self.tail.as_slice()]).map(move |piece| &piece[std::mem::take(&mut skip)..])

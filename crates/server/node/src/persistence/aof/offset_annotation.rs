@@ -2,7 +2,8 @@
 //!
 //! The format is `#HISTORY:<replication id, or ?> <offset> <database>`. Redis ignores lines that
 //! begin with `#`. Up to the next such line, every following byte of the file is a byte of the
-//! replication stream.
+//! replication stream, except for other annotations. Earlier releases count those too, so the
+//! writer follows each of them with such a line.
 
 use super::super::SavedReplInfo;
 use crate::lossless_mode::LosslessMode;
@@ -14,15 +15,28 @@ use wire::request::encode;
 const PREFIX: &[u8] = b"#HISTORY:";
 /// Begins the line with the length of the previous incremental file, which shows its truncation.
 const PREVIOUS: &str = "#PREVIOUS:";
+/// Begins the line with the total length of the commands in all earlier files.
+const EARLIER: &str = "#EARLIER:";
 
-/// Formats the annotation for replication offset `at`.
-pub(super) fn line(stream: &ReplicationStream, at: u64, db: u32) -> String {
-    let id = if stream.can_partial_resync() {
-        stream.identity().id.to_string()
-    } else {
-        String::from("?")
-    };
-    format!("#HISTORY:{id} {at} {db}\r\n")
+/// What a `#HISTORY` annotation states.
+#[derive(Clone, Copy)]
+pub(super) struct Position {
+    id: Option<ReplicationId>,
+    pub(super) offset: u64,
+    db: u32,
+}
+
+impl Position {
+    /// The position at this offset of the replication stream.
+    pub(super) fn at(stream: &ReplicationStream, offset: u64, db: u32) -> Self {
+        Position { id: stream.can_partial_resync().then(|| stream.identity().id), offset, db }
+    }
+
+    /// Formats the annotation.
+    pub(super) fn line(&self) -> String {
+        let id = self.id.map_or_else(|| String::from("?"), |id| id.to_string());
+        format!("#HISTORY:{id} {} {}\r\n", self.offset, self.db)
+    }
 }
 
 /// Returns the trailer of a base file in command format. It carries the replication ID, offset and
@@ -30,7 +44,7 @@ pub(super) fn line(stream: &ReplicationStream, at: u64, db: u32) -> String {
 pub(crate) fn base_trailer(stream: &ReplicationStream, replica: bool) -> String {
     let db = if replica { stream.applied_db() } else { stream.db() };
     let repl_position = match stream.can_partial_resync() && stream.has_backlog() {
-        true => line(stream, stream.end(), db),
+        true => Position::at(stream, stream.end(), db).line(),
         false if stream.confirmed() == 0 => return String::new(),
         false => format!("#HISTORY:? {} {db}\r\n", stream.confirmed()),
     };
@@ -55,4 +69,14 @@ pub(super) fn previous_line(len: u64) -> String {
 /// Parses the words of that line. Returns `None` for any other line.
 pub(crate) fn parse_previous(words: &[&[u8]]) -> Option<u64> {
     number::parse_u64(words.first()?.strip_prefix(PREVIOUS.as_bytes())?)
+}
+
+/// Formats the line which states that the earlier files have `len` bytes of commands.
+pub(super) fn earlier_line(len: u64) -> String {
+    format!("{EARLIER}{len}\r\n")
+}
+
+/// Parses the words of that line. Returns `None` for any other line.
+pub(crate) fn parse_earlier(words: &[&[u8]]) -> Option<u64> {
+    number::parse_u64(words.first()?.strip_prefix(EARLIER.as_bytes())?)
 }

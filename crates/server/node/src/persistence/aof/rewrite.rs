@@ -134,14 +134,12 @@ impl Aof {
         stream: &ReplicationStream,
         db: Option<u32>,
         now: Now,
+        out: &mut Out,
     ) -> Option<String> {
         let Rewrite::Ready(file, manifest) = std::mem::take(&mut self.rewrite) else { return None };
         if let Some(file) = file {
             match &mut self.writer {
-                Some(writer) => {
-                    self.size_before += writer.size();
-                    writer.switch_to(file);
-                }
+                Some(writer) => self.size_before += writer.switch_to(file, out),
                 None => self.writer = Some(AofWriter::new(file, 0, self.batches, now.mono)),
             }
             self.start_at_stream_end(stream, db);
@@ -217,6 +215,10 @@ impl Aof {
     /// fails.
     fn clear(&mut self, config: &config::Aof, size: u64, out: &mut Out) {
         let mut next = self.manifest.clone();
+        let has_commands = next.base.as_ref().is_some_and(|base| base.name.ends_with(".aof"));
+        if let Some(writer) = self.writer.as_mut().filter(|_| has_commands) {
+            writer.set_earlier_size(size);
+        }
         let mut ops = Vec::new();
         for part in next.history.drain(..) {
             out.log(Level::Notice, format_args!("Removing the history file {}", part.name));

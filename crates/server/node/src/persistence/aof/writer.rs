@@ -4,7 +4,8 @@
 //! iteration. Replies that depend on a batch wait until it is written or fsynced, according to
 //! `appendfsync`.
 
-use super::offset_annotation;
+use super::checksums::Checksums;
+use super::offset_annotation::{self, Position};
 use crate::file_owner::FileOwner;
 use crate::replication_stream::ReplicationStream;
 use machine::{FileError, FileId, FileOp, FileOutput, Instant, Out, Span, Ticket};
@@ -21,6 +22,9 @@ pub(super) struct AofWriter {
     size: u64,
     /// The length of the file before it, until an annotation has stated that.
     previous_size: Option<u64>,
+    /// The length of the commands in all earlier files, until an annotation has stated that.
+    earlier_size: Option<u64>,
+    checksums: Checksums,
     /// The replication offset written so far, and the database that the stream has selected there
     /// and will not select again.
     offset: u64,
@@ -105,6 +109,8 @@ impl AofWriter {
             file,
             size,
             previous_size: None,
+            earlier_size: None,
+            checksums: Checksums::new(size),
             offset: 0,
             db: None,
             replication_id: None,
@@ -122,12 +128,20 @@ impl AofWriter {
         }
     }
 
-    /// Switches to a new incremental file.
-    pub(super) fn switch_to(&mut self, file: FileId) {
+    /// Switches to a new incremental file. Returns the size of the old one.
+    pub(super) fn switch_to(&mut self, file: FileId, out: &mut Out) -> u64 {
+        self.append_checksum(out);
+        (self.checksums, self.earlier_size) = (Checksums::new(0), None);
         let old = std::mem::replace(&mut self.file, file);
         self.retired = Some((old, self.end()));
         self.switch_after = None;
-        self.previous_size = Some(std::mem::take(&mut self.size));
+        *self.previous_size.insert(std::mem::take(&mut self.size))
+    }
+
+    /// Records that the earlier files have `len` bytes of commands. Unlike RDB data, those have no
+    /// end marker.
+    pub(super) fn set_earlier_size(&mut self, len: u64) {
+        self.earlier_size = (len > 0).then_some(len);
     }
 
     /// Closes the files.
@@ -238,28 +252,18 @@ impl AofWriter {
     /// timestamp annotations are enabled.
     pub(super) fn write(&mut self, stream: &ReplicationStream, second: Option<u64>, out: &mut Out) {
         self.skip_pubsub(stream);
-        if stream.backlog().is_none() || !self.is_behind(stream) {
+        // An empty file would not show that an earlier file has been emptied.
+        let lacks_head = self.size == 0 && self.earlier_size.is_some() && stream.was_synced();
+        if stream.backlog().is_none() || !(self.is_behind(stream) || lacks_head) {
             return;
         }
-        let mut head = Vec::new();
-        if let Some(second) = second.filter(|second| *second > self.second) {
-            self.second = second;
-            head.extend_from_slice(format!("#TS:{second}\r\n").as_bytes());
-        }
-        if let Some(size) = self.previous_size.take().filter(|_| stream.was_synced()) {
-            head.extend_from_slice(offset_annotation::previous_line(size).as_bytes());
-        }
-        if let Some(db) = self.db.take() {
-            encode::<[u8]>(&[b"SELECT", db.to_string().as_bytes()], &mut head);
-        }
         let history = Some(stream.can_partial_resync().then(|| stream.identity().id));
+        let mut head = self.head(stream, second, out);
         // The loader counts bytes from the annotation, so anything that is not part of the stream
         // must precede one.
         if stream.was_synced() && (history != self.replication_id || !head.is_empty()) {
             self.replication_id = history;
-            head.extend_from_slice(
-                offset_annotation::line(stream, self.offset, stream.db()).as_bytes(),
-            );
+            head.extend_from_slice(self.annotation(stream, stream.db()).as_bytes());
         }
         if !head.is_empty() {
             self.append(Arc::from(head), out);
@@ -268,7 +272,7 @@ impl AofWriter {
             self.write_data(stream, out);
             let placed = stream.was_synced();
             if self.skip_pubsub(stream) && placed && stream.end() != self.offset {
-                let line = offset_annotation::line(stream, self.offset, stream.db());
+                let line = self.annotation(stream, stream.db());
                 self.replication_id = history;
                 self.append(Arc::from(line.as_bytes()), out);
             }
@@ -276,10 +280,47 @@ impl AofWriter {
         if self.has_local() {
             self.append_local(stream, out);
         }
+        if self.checksums.is_section_full() {
+            self.append_checksum(out);
+        }
         let held = self.buffer.held.last_mut().map(|(_, _, batch)| batch);
         if let Some(batch) = held.or(self.appends.back_mut().map(|(_, batch, _)| batch)) {
             self.submitted += 1;
             *batch = Some(self.submitted);
+        }
+    }
+
+    /// Returns what precedes the next batch without being a part of the replication stream.
+    fn head(&mut self, stream: &ReplicationStream, second: Option<u64>, out: &mut Out) -> Vec<u8> {
+        let mut lines = String::new();
+        if let Some(second) = second.filter(|second| *second > self.second) {
+            self.second = second;
+            lines = format!("#TS:{second}\r\n");
+        }
+        let previous_size = self.previous_size.take();
+        if stream.was_synced() {
+            if let Some(line) = self.checksums.begin() {
+                self.submit(Arc::from(line.as_bytes()), 0..line.len(), out);
+            }
+            lines.extend(previous_size.map(offset_annotation::previous_line));
+            lines.extend(self.earlier_size.take().map(offset_annotation::earlier_line));
+        }
+        let mut head = lines.into_bytes();
+        if let Some(db) = self.db.take() {
+            encode::<[u8]>(&[b"SELECT", db.to_string().as_bytes()], &mut head);
+        }
+        head
+    }
+
+    /// Returns the `#HISTORY` annotation for the offset written so far.
+    fn annotation(&mut self, stream: &ReplicationStream, db: u32) -> String {
+        self.checksums.state(Position::at(stream, self.offset, db))
+    }
+
+    /// Appends the checksum of the data since the last one.
+    fn append_checksum(&mut self, out: &mut Out) {
+        if let Some(lines) = self.checksums.end_section() {
+            self.submit(Arc::from(lines.as_bytes()), 0..lines.len(), out);
         }
     }
 
@@ -292,7 +333,7 @@ impl AofWriter {
         bytes.append(&mut self.buffer.local);
         encode(&["SELECT", &db.to_string()], &mut bytes);
         if stream.was_synced() {
-            bytes.extend_from_slice(offset_annotation::line(stream, self.offset, db).as_bytes());
+            bytes.extend_from_slice(self.annotation(stream, db).as_bytes());
         }
         encode(&["EXEC"], &mut bytes);
         self.append(Arc::from(bytes), out);
@@ -305,6 +346,7 @@ impl AofWriter {
         while let Some(piece) = backlog.at(self.offset).filter(|_| self.offset < until) {
             let len = (piece.len() as u64).min(until - self.offset) as usize;
             self.offset += len as u64;
+            self.checksums.advance(len as u64);
             match piece {
                 BacklogSlice::Fresh(bytes) => self.append(Arc::from(&bytes[..len]), out),
                 BacklogSlice::Shared(data, range) => {
@@ -334,6 +376,11 @@ impl AofWriter {
     }
 
     fn append_part(&mut self, data: Arc<[u8]>, range: Range<usize>, out: &mut Out) {
+        self.checksums.add(&data[range.clone()]);
+        self.submit(data, range, out);
+    }
+
+    fn submit(&mut self, data: Arc<[u8]>, range: Range<usize>, out: &mut Out) {
         let len = range.len();
         self.size += len as u64;
         self.buffer.bytes += len;
@@ -366,7 +413,10 @@ impl AofWriter {
         } || self.switch_after.is_some_and(|batch| self.synced.batch < batch);
         let (file, upto) = match self.retired {
             Some(retired) => retired,
-            None if due && self.synced.batch < self.submitted => (self.file, self.end()),
+            None if due && self.synced.batch < self.submitted => {
+                self.append_checksum(out);
+                (self.file, self.end())
+            }
             None => return,
         };
         self.sync = Some(PendingFsync {
@@ -387,6 +437,7 @@ impl AofWriter {
         out: &mut Out,
     ) -> Ticket {
         self.write(stream, None, out);
+        self.append_checksum(out);
         if let Some((file, _)) = self.retired {
             FileOwner::Aof.submit(FileOp::Sync { file }, out);
         }
