@@ -317,6 +317,9 @@ mod tests {
     #[test]
     fn a_changed_digit_is_noticed_in_any_line() {
         let file = checksummed(b"12345");
+        let last_line = file.iter().rposition(|byte| *byte == b'#').expect("an annotation");
+        let offset = |replay: &AofReplay| replay.origin().and_then(|origin| origin.offset);
+        let intact = offset(&replay(&file, 1000));
         // The last digit is a database, which the replication stream selects again.
         for at in (0..file.len() - 3).filter(|at| file[*at].is_ascii_digit()) {
             let mut changed = file.clone();
@@ -326,7 +329,10 @@ mod tests {
             // A line that is no longer known as a checksum leaves intact data unverified.
             let is_name =
                 file[at.saturating_sub(5)..at + 2].windows(5).any(|name| name == b"CRC64");
-            assert!(is_flagged || is_name || replay.end() != FileEnd::Complete, "byte {at}");
+            // The last line only repeats the offset, so it may be ignored if it is invalid.
+            let is_ignored = at > last_line && offset(&replay) == intact;
+            let is_complete = replay.end() == FileEnd::Complete;
+            assert!(is_flagged || is_name || is_ignored || !is_complete, "byte {at}");
         }
     }
 

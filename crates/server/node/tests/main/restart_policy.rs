@@ -159,6 +159,8 @@ fn untouched_or_missing_files_are_no_restore() {
 fn a_recovery_keeps_the_operators_dump_and_not_the_servers_own() {
     let mut d = deployment(2, |_| {});
     let backup = backup(&mut d, 1);
+    // The restart record, which says whose dump it is, is written after the reply to SAVE.
+    d.world.run_for(Span::millis(100));
     d.restart(0);
     assert_eq!(d.logged(0, "Kept "), 0);
     d.world.kill(d.machines[0]);
