@@ -5,6 +5,7 @@ use crate::bus::Probe;
 use crate::cluster::Cluster;
 use crate::detection::{self, HealthInputs, ProbeStep};
 use crate::members::{Member, MemberKey};
+use crate::message::Lossless;
 use crate::rule::Mark;
 use crate::throttle::{Round, Throttle};
 use alloc::vec::Vec;
@@ -79,13 +80,19 @@ impl Cluster {
             Some(ProbeStep::Connect(Probe::Bus))
                 if self.members.known(key).conn().is_some() || self.links.is_probed(key) => {}
             Some(ProbeStep::Connect(port)) => _ = self.probe(key, port, out),
-            Some(ProbeStep::Conclude)
-                if detection::has_reachable_majority(&self.members, now.mono) =>
-            {
+            Some(ProbeStep::Conclude) if self.may_conclude(now, key) => {
                 self.record_exit(now, key, out);
             }
             Some(ProbeStep::Conclude) | None => {}
         }
+    }
+
+    /// Whether refused connections count as evidence. An in-sync replica is elected by witnesses,
+    /// so it needs no voters, of which its exited primary may be half.
+    fn may_conclude(&self, now: Now, key: MemberKey) -> bool {
+        let is_own_primary = self.members.my_primary().is_some_and(|(primary, _)| primary == key);
+        is_own_primary && self.data.lossless == Lossless::InSync
+            || detection::has_reachable_majority(&self.members, now.mono)
     }
 
     /// Handles a different node answering at this member's address.
