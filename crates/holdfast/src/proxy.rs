@@ -227,8 +227,13 @@ fn run_sentinel_proxy(options: &Options, tls: ProxyTls, post: Mailboxes) -> Resu
         source: None,
         clients: client_capacity(options.clients, options.io_threads)?,
     };
-    forwarding::start(setup, options.io_threads.into(), post.clone(), log())
-        .map_err(|error| error.to_string())?;
+    forwarding::start(
+        setup,
+        options.io_threads.into(),
+        (post.clone(), driver::TlsContext::default()),
+        log(),
+    )
+    .map_err(|error| error.to_string())?;
     let scout = PrimaryDiscovery::new(DiscoveryConfig {
         sentinels: targets(&options.sentinel, options)?,
         credentials: credentials(options)?,

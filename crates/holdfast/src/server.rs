@@ -7,6 +7,7 @@ mod declaration;
 mod lease_keeper;
 mod sentinel;
 mod settings;
+mod shared_settings;
 pub(crate) mod supervisor;
 mod syslog;
 mod test_switches;
@@ -235,6 +236,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     if let Some(status) = set_damaged_state_aside(&config, &tls, log()?)? {
         return Ok(status);
     }
+    let settings = shared_settings::load(&mut config, &mut log()?);
     declaration::check(&config).map_err(|conflict| conflict.to_string()).inspect_err(warn)?;
     let startup_file = declaration::startup_file(&config);
     let _pid_file = PidFile::write(&config).inspect_err(warn);
@@ -259,6 +261,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let proxy = proxy_files.map(|files| embedded::start(&config, files, shared, proxy_log));
     let proxy = proxy.transpose().inspect_err(warn)?;
     let node = Node::new(Setup { config, secret, run_id, control: cluster_bus::CONTROL, proxy })
+        .with_settings(settings)
         .with_certificates(certificates)
         .with_startup_file(startup_file)
         .with_hostname(&rustix::system::uname().nodename().to_string_lossy())

@@ -59,6 +59,8 @@ impl Process {
                 let from = (self.id, self.incarnation, conn);
                 core.schedule(core.time, SimEvent::Transfer { from, to, listener });
             }
+            // A stream here has TLS from its beginning, or not at all.
+            Action::StartTls { conn } => self.close(conn, false, core),
             Action::HalfClose { conn } => self.half_close(conn, core),
             Action::PauseReads { conn } => {
                 if let Some(end) = self.conn(conn) {

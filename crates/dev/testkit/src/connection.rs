@@ -54,6 +54,13 @@ impl Connection {
         Ok(Self::new(TcpStream::connect(at.into().0)?, Some(certificates.client()), TIMEOUT)?)
     }
 
+    /// The same, without a client certificate.
+    pub fn open_tls_anonymously(at: impl Into<Address>, ca_cert_file: String) -> Result<Self> {
+        let options = tls::ClientOptions { ca_cert_file, ..Default::default() };
+        let client = options.load().expect("a valid certificate");
+        Ok(Self::new(TcpStream::connect(at.into().0)?, Some(client), TIMEOUT)?)
+    }
+
     pub(crate) fn from_stream(stream: TcpStream, timeout: Duration) -> io::Result<Self> {
         let client = stream.peer_addr().ok().and_then(|peer| TlsPort::client(peer.port()));
         Self::new(stream, client, timeout)

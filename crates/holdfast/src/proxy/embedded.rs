@@ -47,11 +47,15 @@ pub(crate) fn start(
     (post, tls): (Mailboxes, TlsContext),
     log: LogSink,
 ) -> Result<Address, String> {
-    let (port, bound) = (config.cluster.ports.proxy, addresses::bind_addresses(config));
-    for (ip, _) in bound.iter().filter(|(_, must)| *must) {
-        if let Err(error) = TcpListener::bind((*ip, port)) {
-            let why = client::reason(&error);
-            return Err(format!("Failed listening on port {port} (cluster-proxy-port): {why}"));
+    let (bound, read_port) = (addresses::bind_addresses(config), config.cluster.ports.proxy_read);
+    let mut ports = vec![(config.cluster.ports.proxy, "cluster-proxy-port")];
+    ports.extend((read_port != 0).then_some((read_port, "proxy-read-port")));
+    for &(port, directive) in &ports {
+        for (ip, _) in bound.iter().filter(|(_, must)| *must) {
+            if let Err(error) = TcpListener::bind((*ip, port)) {
+                let why = client::reason(&error);
+                return Err(format!("Failed listening on port {port} ({directive}): {why}"));
+            }
         }
     }
     if !config.cluster.enabled {
@@ -62,15 +66,16 @@ pub(crate) fn start(
             clients: (files / 2).max(1) as usize,
             moves_clients: true,
         };
-        let started = forwarding::start(setup, 1, post, log);
+        let started = forwarding::start(setup, 1, (post, tls), log);
         return started.map(|()| forwarding::FORWARDER).map_err(|error| error.to_string());
     }
     let transport = config.proxy_transport();
     let node = Target { host: own_address(&bound).to_string(), port: transport.node_port };
     let listen_on = if transport.listens_with_tls { ListenOn::Tls } else { ListenOn::Tcp };
-    let on = |(ip, must): &(IpAddr, bool)| (listen_on(SocketAddr::new(*ip, port)), *must);
+    let on =
+        |port| bound.iter().map(move |(ip, must)| (listen_on(SocketAddr::new(*ip, port)), *must));
     let front = Frontend {
-        listen: bound.iter().map(on).collect(),
+        listen: ports.iter().flat_map(|(port, _)| on(*port)).collect(),
         backlog: config.process.tcp_backlog,
         admission: config.admission.for_proxy(),
         filters_commands: false,
@@ -83,6 +88,7 @@ pub(crate) fn start(
         statistics: None,
         host: String::new(),
     })
+    .with_read_port(read_port)
     .with_tls_to_servers(transport.connects_with_tls);
     let options =
         driver::Options { log, mailboxes: post, address: PROXY, tls, ..driver::Options::default() };

@@ -1,7 +1,7 @@
 //! Runs the forwarder, which connects clients of a Sentinel's proxy ports to the primary. It has
 //! its own thread and driver so that client traffic cannot delay monitoring.
 
-use driver::{Driver, LogSink, Mailboxes, Options, SPARE_FILES};
+use driver::{Driver, LogSink, Mailboxes, Options, SPARE_FILES, TlsContext};
 use machine::{Address, Detail};
 use proxy::{CLOSE_TIMEOUT, CloseClients, Forwarder, Setup};
 use std::sync::mpsc;
@@ -33,11 +33,11 @@ pub(crate) fn available_files(wanted: u64) -> Result<u64, std::io::Error> {
 pub(crate) fn start(
     setup: Setup,
     io_threads: usize,
-    post: Mailboxes,
+    (post, tls): (Mailboxes, TlsContext),
     log: LogSink,
 ) -> std::io::Result<()> {
     let options =
-        Options { log, mailboxes: post, address: FORWARDER, io_threads, ..Options::default() };
+        Options { log, mailboxes: post, address: FORWARDER, io_threads, tls, ..Options::default() };
     let mut driver = Driver::new(Forwarder::new(setup), options)?;
     thread::Builder::new().name("forwarder".into()).spawn(move || {
         driver::allocator::counted(|| {

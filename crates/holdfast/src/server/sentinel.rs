@@ -57,7 +57,12 @@ pub(crate) fn run(
         source: server_config.source,
         clients: clients_with_proxy as usize,
     };
-    forwarding::start(forwarder, 1, post.clone(), logs.sink(logs.min_level())?)?;
+    forwarding::start(
+        forwarder,
+        1,
+        (post.clone(), driver::TlsContext::default()),
+        logs.sink(logs.min_level())?,
+    )?;
     let machine =
         Sentinel::new(Setup { settings, server: server_config, seed: u64::from_le_bytes(seed) })
             .with_secret(random_bytes()?);

@@ -5,6 +5,8 @@ mod declarations;
 mod identity;
 mod lost_majority;
 mod mistakes;
+mod one_server;
+mod settings;
 
 use crate::support::cluster::{Up, stop_check};
 use anyhow::{Context, Result, ensure};
@@ -18,6 +20,8 @@ use testkit::{holdfast_command, ports, retry, wait_until};
 /// From a client port to its `proxy-port`.
 const PROXY: u16 = 500;
 const PASSWORD: &str = "secret";
+/// The directives of a cluster of four servers.
+const TWO_SHARDS: &str = "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1";
 
 /// Servers on consecutive ports that have the same directives.
 struct Deployment {
@@ -47,6 +51,13 @@ fn expect(port: u16, line: &str, text: &str) {
         ensure!(reply.contains(text), "{reply}");
         Ok(())
     });
+}
+
+/// A connection that has sent the password.
+fn connect(port: u16) -> Client {
+    let mut client = Client::connect(port);
+    client.ok(&format!("AUTH {PASSWORD}"));
+    client
 }
 
 fn tool(words: &[&str]) -> Command {
@@ -239,8 +250,7 @@ fn the_rollback_keeps_the_primary_serving_and_closes_the_proxy_ports() {
 
 #[test]
 fn a_cluster_forms_and_scales_out_and_in() {
-    let mut cluster =
-        Deployment::start(4, "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1");
+    let mut cluster = Deployment::start(4, TWO_SHARDS);
     let keys: Vec<String> = (0..500).map(|number| format!("key:{number}")).collect();
     expect(cluster.proxy(0), &format!("MSET {} 1", keys.join(" 1 ")), "OK");
     (0..2).for_each(|_| cluster.add(""));

@@ -14,4 +14,6 @@ mod route;
 
 pub use connect::{ConnectAttempt, Target};
 pub use protocol::{Credentials, LineTooLong, line};
-pub use route::{HoldRoute, ProxyTransport, Route, SlotMap};
+pub use route::{
+    DeploymentMap, HoldRoute, ProxyTransport, ReplicaSetRoute, Route, RouteTls, ShardRoute, SlotMap,
+};

@@ -1,6 +1,6 @@
 //! Routing messages to the proxy.
 
-use crate::Target;
+use crate::{Credentials, Target};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::IpAddr;
@@ -24,6 +24,31 @@ pub struct Route {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HoldRoute(pub String);
 
+/// Tells the proxy that its routes lead to the primary of a replica set.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ReplicaSetRoute {
+    /// `proxy-read-port`, whose clients begin as if they had sent READONLY.
+    pub read_port: u16,
+    /// The nearest in-sync replica.
+    pub replica: Option<Target>,
+    /// How clients and servers use TLS.
+    pub tls: RouteTls,
+}
+
+/// What the proxy of a replica set does about TLS.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum RouteTls {
+    /// Neither side uses it.
+    Off,
+    /// The proxy forwards encrypted bytes, because the primary may be of an earlier release.
+    Forward,
+    /// The proxy ends a client's TLS session, and has one of its own with the server.
+    Decrypt,
+    /// The same, and certificates name users. With these credentials, if any, the proxy may pass
+    /// a client's names to the server.
+    DecryptWithUsers(Option<Credentials>),
+}
+
 /// How a node's own proxy uses TLS: a message to the proxy in the same process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProxyTransport {
@@ -44,4 +69,26 @@ pub struct SlotMap {
     pub own: Option<Target>,
     /// The node's IP address, which it learns from other nodes.
     pub ip: Option<IpAddr>,
+    /// Present if the nodes are a deployment that shares its settings.
+    pub deployment: Option<DeploymentMap>,
+}
+
+/// What the proxy of a self-managing cluster needs in addition to the slot map.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct DeploymentMap {
+    /// The shards.
+    pub shards: Vec<ShardRoute>,
+    /// The node may miss a change of the default user, so the proxy must not check passwords.
+    pub forwards_passwords: bool,
+}
+
+/// The nodes of a shard, by their endpoints in the slot map.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ShardRoute {
+    /// The primary.
+    pub primary: Target,
+    /// The primary does not answer.
+    pub is_failing: bool,
+    /// The replicas that answer, the nearest first.
+    pub replicas: Vec<Target>,
 }

@@ -32,6 +32,8 @@ pub struct Token(pub u64);
 impl Token {
     /// In place of the listener, for a connection from [`Action::ConnectInProcess`].
     pub const IN_PROCESS: Token = Token(u64::MAX);
+    /// In place of the listener, for a connection after [`Action::StartTls`].
+    pub const STARTED_TLS: Token = Token(u64::MAX - 1);
 }
 
 /// Identifies an open file; chosen by the state machine, reusable after [`FileOp::Close`].
@@ -353,6 +355,13 @@ pub enum Action {
         to: Address,
         /// The recipient's listener, which also decides whether the connection uses TLS.
         listener: Token,
+    },
+    /// Begins a TLS handshake on an accepted TCP connection, whose reads have been paused since.
+    /// The state machine gets [`Event::Closed`], and after a successful handshake
+    /// [`Event::Accepted`] with the listener [`Token::STARTED_TLS`].
+    StartTls {
+        /// The connection.
+        conn: ConnId,
     },
     /// Closes the sending side of a connection that has no queued output. Input still arrives.
     HalfClose {

@@ -18,7 +18,7 @@ mod sessions;
 mod user;
 
 pub use check::{Denial, Reason};
-pub use command::{AclState, FollowUp};
+pub use command::{AclState, FollowUp, change_users};
 pub use databases::Databases;
 pub use file_queue::{FileQueue, FileRequest};
 pub use log::{Context, Log, Violation};
@@ -29,6 +29,11 @@ use std::sync::Arc;
 
 /// The name of the user that a new connection has.
 pub const DEFAULT_USER: &[u8] = b"default";
+
+/// The hash of a password, as ACL LIST shows it.
+pub fn password_hash(password: &[u8]) -> String {
+    user::hex(&user::hash(password))
+}
 
 type Users = BTreeMap<Box<[u8]>, Arc<User>>;
 
@@ -93,6 +98,12 @@ impl Acl {
         self.user(name).filter(|user| user.accepts(&hash))
     }
 
+    /// The same for a password of which only the [hash](password_hash) is known.
+    pub fn authenticate_by_hash(&self, name: &[u8], hash: &str) -> Option<&Arc<User>> {
+        let hash = user::parse_hash(hash.as_bytes()).ok()?;
+        self.user(name).filter(|user| user.accepts(&hash))
+    }
+
     /// The value of `requirepass`.
     pub fn requirepass(&self) -> &[u8] {
         &self.requirepass
@@ -138,6 +149,11 @@ impl Acl {
         self.insert(user.with_rules(rules, self.grants_channels)?);
         self.declares_default |= name == DEFAULT_USER;
         Ok(())
+    }
+
+    /// Takes the users of `other`, and a value of `requirepass` that changes none of them.
+    pub fn take_users(&mut self, other: &Acl, requirepass: Vec<u8>) {
+        (self.users, self.requirepass) = (Arc::clone(&other.users), requirepass);
     }
 
     fn insert(&mut self, user: User) {

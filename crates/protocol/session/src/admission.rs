@@ -10,7 +10,7 @@ use crate::gate;
 use crate::renames::Renames;
 use crate::session::{Session, Sessions, is_local};
 use crate::tls::CertificateUser;
-use machine::{ConnId, Instant, Level, Out, Peer};
+use machine::{ClientCertificate, ConnId, Instant, Level, Out, Peer};
 use std::sync::Arc;
 use wire::command::{self, Command, CommandId};
 use wire::request::Limits;
@@ -118,7 +118,10 @@ impl Admission {
             out.queue(conn, DENIED.as_bytes());
         } else {
             sessions.open(conn, peer.clone(), now, user);
-            self.log_in_by_certificate(sessions, conn, out);
+            let login = out.take_client_certificate().zip(sessions.get_mut(conn));
+            if login.is_some_and(|(names, session)| !self.log_in_by_certificate(names, session)) {
+                sessions.unmatched_certificates += 1;
+            }
             return true;
         }
         out.close_after_flush(conn);
@@ -131,22 +134,22 @@ impl Admission {
     }
 
     /// Authenticates a new session as the enabled user that its certificate names, if any.
-    fn log_in_by_certificate(&self, sessions: &mut Sessions, conn: ConnId, out: &mut Out) {
-        let Some(certificate) = out.take_client_certificate() else { return };
+    /// Returns false if the certificate has names, and none is that of such a user.
+    pub fn log_in_by_certificate(
+        &self,
+        certificate: ClientCertificate,
+        session: &mut Session,
+    ) -> bool {
         let names = match self.certificate_user {
-            CertificateUser::Off => return,
+            CertificateUser::Off => Vec::new(),
             CertificateUser::CommonName => Vec::from_iter(certificate.common_name),
             CertificateUser::Uri => certificate.uris,
         };
         let mut users = names.iter().filter_map(|name| self.acl.user(name.as_bytes()));
-        let Some(user) = users.find(|user| user.is_enabled()) else {
-            sessions.unmatched_certificates += u64::from(!names.is_empty());
-            return;
-        };
-        if let Some(session) = sessions.get_mut(conn) {
-            session.set_user(Arc::clone(user));
-            session.set_closed(gate::AUTH, false);
-        }
+        let Some(user) = users.find(|user| user.is_enabled()) else { return names.is_empty() };
+        session.set_user(Arc::clone(user));
+        session.set_closed(gate::AUTH, false);
+        true
     }
 
     /// A copy for a proxy, whose clients' permissions are checked by the servers.

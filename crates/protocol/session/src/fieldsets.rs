@@ -3,6 +3,7 @@
 use crate::Handled;
 use std::collections::BTreeMap;
 use wire::command::CommandId;
+use wire::proxied::INLINE_FIELDSET;
 use wire::reply::Reply;
 
 /// Each name with the position of its value, in the order in which Redis stores them.
@@ -18,6 +19,16 @@ pub struct Fieldsets {
 fn size(name: &[u8], fields: &Fieldset) -> usize {
     let each = size_of::<(Box<[u8]>, Fieldset)>();
     each + name.len() + fields.iter().map(|(field, _)| each + field.len()).sum::<usize>()
+}
+
+/// The pairs of an [`INLINE_FIELDSET`], unless it is malformed.
+fn inline_pairs<'a>(words: &[&'a [u8]]) -> Option<Vec<&'a [u8]>> {
+    let (fields, values) = words.split_at(words.len() / 2);
+    let mut pairs: Vec<[&[u8]; 2]> =
+        fields.iter().zip(values).map(|(field, value)| [*field, *value]).collect();
+    pairs.sort_unstable_by_key(|[field, _]| (field.len(), *field));
+    let is_repeated = pairs.windows(2).any(|two| two[0][0] == two[1][0]);
+    (fields.len() == values.len() && !pairs.is_empty() && !is_repeated).then(|| pairs.concat())
 }
 
 impl Fieldsets {
@@ -57,11 +68,22 @@ impl Fieldsets {
         name: &[u8],
         values: &[&'a [u8]],
     ) -> Result<Vec<&'a [u8]>, &'static str> {
-        let fields = self.all.get(name).ok_or("ERR no such fieldset")?;
+        let Some(fields) = self.all.get(name) else {
+            return inline_pairs(values)
+                .filter(|_| name == INLINE_FIELDSET)
+                .ok_or("ERR no such fieldset");
+        };
         if fields.len() != values.len() {
             return Err("ERR value count does not match fieldset field count");
         }
         Ok(fields.iter().flat_map(|(field, index)| [&field[..], values[*index]]).collect())
+    }
+
+    /// The names of a fieldset's fields, in the order of their values.
+    pub fn fields(&self, name: &[u8]) -> Option<Vec<&[u8]>> {
+        let mut fields: Vec<_> = self.all.get(name)?.iter().collect();
+        fields.sort_unstable_by_key(|(_, index)| *index);
+        Some(fields.into_iter().map(|(field, _)| &field[..]).collect())
     }
 
     /// The approximate memory in bytes.

@@ -42,6 +42,11 @@ pub const RESTRICTED: u32 = 1 << 14;
 pub const PATTERNS: u32 = 1 << 15;
 /// Reads or writes the dataset, which a lossless primary may do only under its lease.
 pub const DATA: u32 = 1 << 16;
+/// A member of a deployment has more to check: AUTH, HELLO and SCAN take the slow path there.
+pub const DEPLOYMENT: u32 = 1 << 17;
+/// Demanded by every command: closed for a session that has authenticated while its server may
+/// have missed a change of the deployment's users.
+pub const VERIFIED: u32 = 1 << 18;
 /// Demanded by every command: closed when a session needs the slow path in any case.
 pub const ALL: u32 = 1 << 31;
 
@@ -84,7 +89,8 @@ pub fn demands(spec: &Command) -> u32 {
         (matches!(spec.id, CommandId::Sort | CommandId::SortRo), PATTERNS),
         (has(flag::WRITE) || has(flag::READONLY) && spec.id != CommandId::Lolwut, DATA),
         (matches!(spec.id, Eval | Evalsha | Fcall), DATA),
-        (true, ALL),
+        (matches!(spec.id, CommandId::Auth | CommandId::Hello | CommandId::Scan), DEPLOYMENT),
+        (true, VERIFIED | ALL),
     ];
     use CommandId::{Discard, Eval, Evalsha, Exec, Fcall, Multi, Ping, Quit, Reset, Watch};
     rules.into_iter().filter(|(applies, _)| *applies).fold(0, |word, (_, bit)| word | bit)

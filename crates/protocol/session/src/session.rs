@@ -98,6 +98,10 @@ pub enum Awaited {
     SlotImport,
     /// The cutover of the request's slot has ended, or the target has caught up.
     Slot,
+    /// The deployment has confirmed a change of its settings.
+    Settings,
+    /// This server has verified that its users are those of the deployment.
+    Verification,
 }
 
 /// The progress that replicas and the AOF must reach to cover a session's last write.
@@ -329,6 +333,12 @@ pub struct Modes {
     pub follows_witnesses: bool,
     /// It has asked for the state of the deployment, so it does not depend on this server's role.
     pub is_observer: bool,
+    /// It comes through a proxy port, so it addresses the whole deployment.
+    pub is_proxied: bool,
+    /// A proxy sends it reads, which a replica may answer only while it is in sync.
+    pub needs_in_sync: bool,
+    /// It is the connection of a cluster's proxy, which reads push messages in RESP2 too.
+    pub is_relayed: bool,
     /// It is a Sentinel that expects this group ID.
     pub expected_group: Option<core::num::NonZeroU64>,
 }
@@ -428,11 +438,24 @@ impl Session {
         self.protocol = Protocol::Resp2;
         (self.db, self.fieldsets) = (0, None);
         self.label.name.clear();
-        // A capability belongs to the client library, which RESET does not change.
-        self.modes =
-            Modes { redirect: self.modes.redirect, tls: self.modes.tls, ..Modes::default() };
-        self.closed_gates = if default_user.requires_auth() { gate::AUTH } else { 0 };
+        // These belong to the client library and to the connection, which RESET does not change.
+        let Modes { redirect, tls, is_proxied, .. } = self.modes;
+        self.modes = Modes { redirect, tls, is_proxied, ..Modes::default() };
+        self.closed_gates = 0;
+        self.log_out(default_user);
+    }
+
+    /// Returns to the user of a new connection.
+    pub fn log_out(&mut self, default_user: &Arc<User>) {
+        self.set_closed(gate::AUTH, default_user.requires_auth());
         self.set_user(Arc::clone(default_user));
+    }
+
+    /// Names the user of a proxy's client, whose permissions the servers check.
+    pub fn set_user_name(&mut self, name: &[u8]) {
+        if self.user.name() != name {
+            self.set_user(Arc::new(User::unchecked(name)));
+        }
     }
 
     /// Recomputes the session's gates from its modes and transaction.
@@ -441,6 +464,7 @@ impl Session {
         self.set_closed(gate::QUEUED | gate::SINGLE, queueing);
         let modes = &self.modes;
         let special = modes.replies != Replies::All || modes.no_touch || modes.replica;
+        let special = special || modes.needs_in_sync;
         // Tracking reads needs the slow path.
         let reads = |tracked: &TrackingState| tracked.mode != TrackingMode::Broadcast;
         let special = special || modes.asking || self.push.tracked.as_deref().is_some_and(reads);

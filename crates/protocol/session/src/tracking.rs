@@ -304,8 +304,9 @@ fn send_invalidation(id: u64, keys: Option<&[&[u8]]>, sessions: &mut Sessions, o
         }
         return;
     };
-    let mut reply = Reply::new(&mut text, recipient.protocol);
-    if recipient.protocol == Protocol::Resp3 {
+    let format = if recipient.modes.is_relayed { Protocol::Resp3 } else { recipient.protocol };
+    let mut reply = Reply::new(&mut text, format);
+    if format == Protocol::Resp3 {
         reply.push(2);
         reply.bulk(b"invalidate");
     } else if redirect != 0 && recipient.push.subscribed.is_some() {

@@ -12,6 +12,7 @@ pub mod command;
 mod error;
 pub mod glob;
 pub mod number;
+pub mod proxied;
 pub mod reply;
 pub mod reply_scanner;
 pub mod request;

@@ -316,6 +316,17 @@ pub fn parse_memory(text: &[u8]) -> Option<u64> {
     amount.filter(|_| digits > 0)?.checked_mul(*unit)
 }
 
+/// A number of bytes as Redis abbreviates it.
+pub fn human(bytes: u64) -> alloc::string::String {
+    const UNITS: [(&str, u32); 4] = [("T", 40), ("G", 30), ("M", 20), ("K", 10)];
+    for (unit, shift) in UNITS {
+        if bytes >= 1 << shift {
+            return alloc::format!("{:.2}{unit}", bytes as f64 / (1u64 << shift) as f64);
+        }
+    }
+    alloc::format!("{bytes}B")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

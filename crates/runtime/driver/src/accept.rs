@@ -124,7 +124,10 @@ impl<M: Machine> Executor<M> {
 
     pub(crate) fn is_listening_with_tls(&self, token: Token) -> bool {
         let mut listeners = self.sockets.listeners.iter().flatten();
-        listeners.any(|listener| listener.token == token && matches!(listener.on, ListenOn::Tls(_)))
+        let is_named = |listener: &Listener| {
+            listener.token == token && matches!(listener.on, ListenOn::Tls(_))
+        };
+        token == Token::STARTED_TLS || listeners.any(is_named)
     }
 
     /// Accepts pending connections on listener `index`.
@@ -156,18 +159,32 @@ impl<M: Machine> Executor<M> {
 
     /// Passes a connection to the driver at `to`.
     pub(crate) fn transfer(&mut self, id: ConnId, to: Address, listener: Token) {
-        let Some(conn) = self.conns.get(id) else { return };
-        if !matches!(conn.link, Link::Local(AnyStream::Socket(_))) {
-            return self.drop_conn(id);
+        if let Some(fd) = self.take_socket(id) {
+            self.services.mailboxes.notify(to, Notification::Transfer(listener, fd), true);
         }
-        if let Some(Link::Local(mut stream)) = self.conns.remove(id).map(|conn| conn.link) {
-            stream.deregister(&self.sockets.registry);
-            if let AnyStream::Socket(Socket(fd)) = stream {
-                self.services.mailboxes.notify(to, Notification::Transfer(listener, fd), true);
-            }
+    }
+
+    /// Accepts a connection again, with TLS.
+    pub(crate) fn start_tls(&mut self, id: ConnId) {
+        if let Some(fd) = self.take_socket(id)
+            && let Ok(peer) = net::peer(&fd)
+        {
+            self.begin_handshake(Socket(fd), Side::Server(Token::STARTED_TLS), peer);
         }
+    }
+
+    /// Ends a connection. Returns its socket if that is a plain one of this thread.
+    fn take_socket(&mut self, id: ConnId) -> Option<OwnedFd> {
+        if !matches!(self.conns.get(id)?.link, Link::Local(AnyStream::Socket(_))) {
+            self.drop_conn(id);
+            return None;
+        }
+        let link = self.conns.remove(id)?.link;
         self.out.set_socket(id, None);
         self.pending.later.push_back(DeferredEvent::Closed(id, CloseReason::Local));
+        let Link::Local(mut stream) = link else { return None };
+        stream.deregister(&self.sockets.registry);
+        if let AnyStream::Socket(Socket(fd)) = stream { Some(fd) } else { None }
     }
 
     pub(crate) fn accept_transferred(&mut self, token: Token, fd: OwnedFd) {

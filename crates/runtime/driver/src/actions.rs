@@ -51,6 +51,7 @@ impl<M: Machine> Executor<M> {
             }
             Action::LoadTls { ticket, settings } => self.load_tls(ticket, settings),
             Action::Resolve { token, host } => self.services.offload.resolve(token, host),
+            Action::StartTls { conn } => self.start_tls(conn),
             Action::Transfer { conn, to, listener } => self.transfer(conn, to, listener),
             Action::HalfClose { conn } => self.half_close(conn),
             Action::Close { conn, flush } => self.close(conn, flush),

@@ -11,6 +11,7 @@
 //! | `rule` | the names of the rules by which the plan loses no data |
 //! | `vote` | who manages while no shard is serving |
 //! | `manager` | when to poll, plan and repeat |
+//! | `settings` | the directives and users that all servers share, and how they change |
 //! | `service_watch` | whether the deployment can do without a server that has damaged files |
 //!
 //! Failover does not depend on this crate.
@@ -26,6 +27,7 @@ mod plan;
 mod report;
 mod rule;
 mod service_watch;
+mod settings;
 mod vote;
 
 pub use declaration::{Declaration, Shape, check_name, parse_peers};
@@ -35,3 +37,5 @@ pub use order::{ORDER_LIFETIME, Order};
 pub use planner::Slots;
 pub use report::Report;
 pub use service_watch::ServiceWatch;
+pub use settings::quorum::Quorum;
+pub use settings::{Entry, Key, Login, Progress, Proposal, Settings, Stamp, Version, escape};

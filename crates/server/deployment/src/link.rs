@@ -1,6 +1,7 @@
 //! The connection to one address, with at most one request at a time.
 
 use crate::report::Report;
+use crate::settings::Settings;
 use connector::ConnectAttempt;
 use lossless::{Address, LinkOptions};
 use machine::{ConnId, Event, Instant, Out, Peer, Span, Token};
@@ -12,13 +13,23 @@ use wire::value::{Value, decode};
 const TIMEOUT: Span = Span::secs(1);
 /// How long an order may take. Some wait for the disk.
 const ORDER_TIMEOUT: Span = Span::secs(5);
-/// The longest reply. A report with 8,192 ranges of slots has a tenth of this.
+/// The longest reply. The settings have at most half of this.
 const MAX_REPLY: usize = 1 << 20;
 
 /// How a request has ended. An error completes a sentence that begins with the address.
 pub(crate) enum Outcome {
     Report(Result<Box<Report>, String>),
     Order(Result<(), String>),
+    /// The peer's settings, unless it has refused the exchange.
+    Merge(Option<Settings>),
+}
+
+/// What a request is for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Purpose {
+    Report,
+    Order,
+    Merge,
 }
 
 #[derive(Debug, Default)]
@@ -46,7 +57,7 @@ struct Request {
     /// What has yet to be sent.
     bytes: Vec<u8>,
     awaits_auth: bool,
-    is_order: bool,
+    purpose: Purpose,
     deadline: Instant,
 }
 
@@ -94,17 +105,24 @@ impl Link {
         }
         encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
         self.request =
-            Some(Request { bytes, awaits_auth, is_order: false, deadline: now + TIMEOUT });
+            Some(Request { bytes, awaits_auth, purpose: Purpose::Report, deadline: now + TIMEOUT });
         self.flush(out);
     }
 
-    /// Sends an order to the process that has sent the last report. Returns whether it could.
-    pub(crate) fn order(&mut self, words: &[String], now: Instant, out: &mut Out) -> bool {
+    /// Sends a request to the process that has sent the last report. Returns whether it could.
+    pub(crate) fn send(
+        &mut self,
+        purpose: Purpose,
+        words: &[String],
+        now: Instant,
+        out: &mut Out,
+    ) -> bool {
         let is_ready = self.is_idle() && self.conn().is_some();
         if is_ready {
-            let (mut bytes, deadline) = (Vec::new(), now + ORDER_TIMEOUT);
+            let timeout = if purpose == Purpose::Order { ORDER_TIMEOUT } else { TIMEOUT };
+            let (mut bytes, deadline) = (Vec::new(), now + timeout);
             encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
-            self.request = Some(Request { bytes, awaits_auth: false, is_order: true, deadline });
+            self.request = Some(Request { bytes, awaits_auth: false, purpose, deadline });
             self.flush(out);
         }
         is_ready
@@ -123,7 +141,7 @@ impl Link {
         }
         self.state = State::Closed;
         match self.request.take() {
-            Some(Request { is_order: true, .. }) => Outcome::Order(Err(why)),
+            Some(Request { purpose: Purpose::Order, .. }) => Outcome::Order(Err(why)),
             _ => Outcome::Report(Err(why)),
         }
     }
@@ -180,8 +198,18 @@ impl Link {
 
     fn complete(&mut self, reply: &Value, out: &mut Out) -> Outcome {
         let error = error_text(reply);
-        if self.request.take().is_some_and(|request| request.is_order) {
-            return Outcome::Order(error.map_or(Ok(()), |error| Err(format!("replies: {error}"))));
+        match self.request.take().map(|request| request.purpose) {
+            Some(Purpose::Order) => {
+                return Outcome::Order(
+                    error.map_or(Ok(()), |error| Err(format!("replies: {error}"))),
+                );
+            }
+            Some(Purpose::Merge) => {
+                return Outcome::Merge(
+                    reply.as_bytes().and_then(|text| Settings::parse(text).ok()),
+                );
+            }
+            Some(Purpose::Report) | None => {}
         }
         let text = reply.as_bytes().and_then(|bytes| str::from_utf8(bytes).ok());
         let why = match (text.and_then(Report::parse), error) {

@@ -10,9 +10,11 @@ pub use announcement::{Announcement, State, Status};
 use crate::declaration::Declaration;
 use crate::observation::{ClusterNode, Observation};
 use crate::order::Order;
-use crate::peers::Peers;
+use crate::peers::{Peer, Peers};
 use crate::plan::{self, Next, Step};
 use crate::report::Report;
+use crate::settings::Settings;
+use crate::settings::quorum::{Quorum, TRUST_TIME};
 use crate::vote::{self, Vote};
 use attempt::Attempt;
 use history::History;
@@ -23,6 +25,8 @@ use std::net::IpAddr;
 /// The interval between polls while something is happening, and otherwise.
 const FAST_POLL: Span = Span::millis(100);
 const SLOW_POLL: Span = Span::secs(1);
+/// The first interval while a client waits for the reports. It grows with the time of waiting.
+const URGENT_POLL: Span = Span::millis(10);
 /// For how long something counts as happening, and an announcement as current.
 const RECENT: Span = Span::secs(3);
 const SUPERSEDED: &str = "This server has been superseded. See lossless_reason in INFO replication";
@@ -39,6 +43,10 @@ pub struct Situation<'s> {
     /// It has lost contact with its witnesses or its cluster, which may have moved. Or it has a
     /// replica that gossip has not introduced yet.
     pub is_isolated: bool,
+    /// Its settings.
+    pub settings: &'s Settings,
+    /// A client waits for a change of the settings, or for their verification.
+    pub is_urgent: bool,
 }
 
 /// The state of one server.
@@ -64,6 +72,12 @@ pub struct Manager {
     /// The last problem that was logged, until the deployment is as declared.
     logged_problem: Option<String>,
     is_leaving: bool,
+    /// How many peers were missing from the last complete survey.
+    absent: Option<usize>,
+    /// Until then this server has every confirmed revocation. `None`: it has never been sure.
+    trusted_until: Option<Instant>,
+    /// Since when clients have been waiting for reports.
+    urgent_since: Option<Instant>,
     /// When something last happened.
     changed_at: Instant,
     due: Instant,
@@ -89,6 +103,9 @@ impl Manager {
             status_since: Instant(0),
             logged_problem: None,
             is_leaving: false,
+            absent: None,
+            trusted_until: None,
+            urgent_since: None,
             changed_at: Instant(0),
             due: Instant(0),
         }
@@ -110,8 +127,14 @@ impl Manager {
     /// the same ID.
     pub fn leave(&mut self) {
         self.new_id = DeploymentId(Rng::new(self.new_id.0).next_u64());
-        self.announcement = None;
+        (self.announcement, self.trusted_until) = (None, None);
+        self.peers.take_settings();
         self.wake();
+    }
+
+    /// Takes the settings that members have sent.
+    pub fn take_settings(&mut self) -> Vec<Settings> {
+        self.peers.take_settings()
     }
 
     /// Closes all connections, because the directives have been removed.
@@ -152,6 +175,13 @@ impl Manager {
         }
         if announcement.ready == own.run {
             self.is_confirmed = true;
+        }
+        let is_covered =
+            own.settings.zip(sender.settings).is_some_and(|(own, its)| own.covers(its));
+        if let Some(left) = announcement.trusted_until.checked_sub(own.clock).filter(|_| is_covered)
+        {
+            let until = now + Span::millis(left.min(TRUST_TIME.as_millis()));
+            self.trusted_until = self.trusted_until.max(Some(until));
         }
         self.announcement = Some((announcement, now));
         self.wake();
@@ -194,6 +224,33 @@ impl Manager {
     /// Whether every peer has answered since the last change, or has failed.
     pub fn is_surveyed(&self) -> bool {
         self.is_surveying && self.peers.is_complete()
+    }
+
+    /// Whether a majority of the peers answers, even if this server is not counted among them.
+    pub fn reaches_most_peers(&self) -> bool {
+        let others = self.reports().count();
+        self.is_surveyed() && self.absent.is_some_and(|absent| absent == 0 || others > absent + 1)
+    }
+
+    /// Whether this server has every confirmed revocation.
+    pub fn is_verified(&self, now: Instant) -> bool {
+        self.trusted_until.is_some_and(|until| now < until)
+    }
+
+    /// Whether it has been so at any time.
+    pub fn has_been_verified(&self) -> bool {
+        self.trusted_until.is_some()
+    }
+
+    /// The members, for decisions about the settings.
+    pub fn quorum<'q>(
+        &'q self,
+        own: &'q Report,
+        cluster: &[ClusterNode],
+        now: Instant,
+    ) -> Quorum<'q> {
+        let reports = self.peers.iter().filter_map(|(_, peer)| peer.current().zip(peer.answered));
+        Quorum::new((own, now), reports, self.absent.filter(|_| self.is_surveyed()), cluster)
     }
 
     /// The node that this server votes for.
@@ -245,6 +302,7 @@ impl Manager {
         self.vote.begin(now);
         let has_manager = own.is_leader || self.announced(now).is_some();
         let is_settled = has_manager && self.is_confirmed && !own.is_superseded;
+        let is_settled = is_settled && self.is_verified(now) && !situation.is_urgent;
         // Only the manager of a healthy cluster polls, or the traffic would be quadratic.
         self.is_surveying =
             !own.shape.is_cluster || own.is_leader || situation.is_isolated || !is_settled;
@@ -261,11 +319,16 @@ impl Manager {
         if !own.is_leader && !self.has_all_votes(own, now) {
             self.is_managing = false;
         }
+        // Before any order, so that a new member has the hash seed when it gets data.
+        self.peers.merge(own, situation.settings, now, out);
         let mut begun = None;
         if self.peers.is_complete() {
             let next = self.plan(situation, now);
             begun = self.carry_out(next, now, out);
         }
+        let verified_at = self.quorum(own, situation.cluster, now).verified_at();
+        self.trusted_until = self.trusted_until.max(verified_at.map(|at| at + TRUST_TIME));
+        self.urgent_since = situation.is_urgent.then(|| self.urgent_since.unwrap_or(now));
         let period = self.poll_period(has_manager, now);
         self.poll(own, period, now, out);
         self.log_problem(now, out);
@@ -281,11 +344,15 @@ impl Manager {
     }
 
     fn poll_period(&self, has_manager: bool, now: Instant) -> Span {
-        if has_manager && self.is_confirmed && now.since(self.changed_at) >= RECENT {
+        let is_calm = has_manager && self.is_confirmed && now.since(self.changed_at) >= RECENT;
+        if is_calm && self.urgent_since.is_none() {
             return SLOW_POLL;
         }
         let peers = self.peers.iter().count().min(250) as u64;
-        FAST_POLL.max(Span::millis(2 * peers))
+        let urgent = self.urgent_since.map(|since| Span::millis(now.since(since).as_millis() / 2));
+        urgent
+            .map_or(FAST_POLL, |period| period.clamp(URGENT_POLL, FAST_POLL))
+            .max(Span::millis(2 * peers))
     }
 
     /// Whether every peer that answers has lately voted for this server.
@@ -319,6 +386,7 @@ impl Manager {
             new_id: self.new_id,
         };
         seen.add_peers(&self.peers, now);
+        self.absent = Some(seen.absent.len());
         self.history.observe(&seen, now);
         seen.is_calm = self.history.is_calm(now);
         self.vote.update(plan::candidate(&seen).filter(|_| !own.is_leader), now);
@@ -398,15 +466,20 @@ impl Manager {
     }
 
     fn poll(&mut self, own: &Report, period: Span, now: Instant, out: &mut Out) {
-        let request = |last: Option<&Report>| {
+        let request = |polled: &Peer| {
             let mut words = vec!["DEPLOYMENT".into(), "REPORT".into()];
             // Only a member learns anything about this deployment.
-            if let Some(peer) = last
+            if let Some(peer) = polled.current()
                 && self.is_managing
                 && peer.deployment == own.deployment
             {
                 let ready = if self.ready.contains(&peer.run) { &peer.run } else { "" };
-                words.extend(Announcement::words(own, &self.status, ready, self.is_leaving));
+                // The peer has read its clock before its report arrived.
+                let left = self.trusted_until.filter(|until| *until > polled.received);
+                let until = left.map_or(0, |until| {
+                    peer.clock.saturating_add(until.since(polled.received).as_millis())
+                });
+                words.extend(Announcement::words(own, &self.status, ready, self.is_leaving, until));
             }
             words
         };

@@ -1,8 +1,9 @@
 //! The survey: resolves `deployment-peers`, and polls every address for its report.
 
 use crate::declaration::MAX_PEERS;
-use crate::link::{Link, Outcome};
+use crate::link::{Link, Outcome, Purpose};
 use crate::report::Report;
+use crate::settings::{Settings, Stamp};
 use lossless::{Address, LinkOptions};
 use machine::{Action, ConnId, Event, Instant, Out, Span, Token};
 use std::collections::BTreeMap;
@@ -12,6 +13,8 @@ use std::net::IpAddr;
 const TOKENS: u64 = 0x8 << 56;
 /// The interval between lookups of a name.
 const LOOKUP_PERIOD: Span = Span::millis(500);
+/// The pause before an exchange of settings that has changed nothing is repeated.
+const MERGE_PERIOD: Span = Span::millis(500);
 
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
@@ -46,7 +49,13 @@ pub(crate) struct Peer {
     pub(crate) failure: Option<(String, Instant)>,
     /// When the request was sent that gave the last result.
     pub(crate) answered: Option<Instant>,
+    /// When that result arrived.
+    pub(crate) received: Instant,
     asked: Option<Instant>,
+    /// The stamps of both sides before the last exchange of settings, and its time.
+    merged: Option<([Stamp; 2], Instant)>,
+    /// The settings that it has sent, until they are taken.
+    settings: Option<Settings>,
 }
 
 impl Peer {
@@ -67,12 +76,17 @@ impl Peer {
     fn record(&mut self, outcome: Outcome, now: Instant) -> Option<Result<(), String>> {
         match outcome {
             Outcome::Order(result) => return Some(result),
+            Outcome::Merge(settings) => {
+                // The next report shows what the peer has taken.
+                (self.settings, self.asked) = (settings, None);
+                return None;
+            }
             Outcome::Report(Ok(report)) => (self.report, self.failure) = (Some(report), None),
             Outcome::Report(Err(why)) => {
                 self.failure = Some((why, self.failure.as_ref().map_or(now, |failure| failure.1)));
             }
         }
-        self.answered = self.asked;
+        (self.answered, self.received) = (self.asked, now);
         None
     }
 }
@@ -188,7 +202,7 @@ impl Peers {
     pub(crate) fn advance(
         &mut self,
         period: Span,
-        request: impl Fn(Option<&Report>) -> Vec<String>,
+        request: impl Fn(&Peer) -> Vec<String>,
         now: Instant,
         out: &mut Out,
     ) -> Option<Result<(), String>> {
@@ -208,7 +222,8 @@ impl Peers {
             } else if peer.link.is_idle() {
                 self.tokens += 1;
                 let to = (address, &self.options, Token(TOKENS | self.tokens));
-                peer.link.poll(&request(peer.current()), to, now, out);
+                let words = request(peer);
+                peer.link.poll(&words, to, now, out);
                 peer.asked = Some(now);
             } else {
                 let outcome = peer.link.fail("does not answer".into(), out);
@@ -226,7 +241,42 @@ impl Peers {
         now: Instant,
         out: &mut Out,
     ) -> bool {
-        self.peers.get_mut(to).is_some_and(|peer| peer.link.order(words, now, out))
+        self.peers.get_mut(to).is_some_and(|peer| peer.link.send(Purpose::Order, words, now, out))
+    }
+
+    /// Exchanges settings with the members that have other ones.
+    pub(crate) fn merge(&mut self, own: &Report, settings: &Settings, now: Instant, out: &mut Out) {
+        let Some(deployment) = own.deployment.filter(|_| !own.is_superseded) else { return };
+        let mut words = None;
+        for peer in self.peers.values_mut().filter(|peer| peer.link.is_idle()) {
+            let is_member = |peer: &&Report| {
+                own.shares_deployment(peer) && !peer.is_superseded && peer.run != own.run
+            };
+            let Some(stamp) = peer.current().filter(is_member).and_then(|peer| peer.settings)
+            else {
+                continue;
+            };
+            let stamps = [stamp, settings.stamp()];
+            let is_repeated =
+                peer.merged.is_some_and(|(last, at)| last == stamps && now < at + MERGE_PERIOD);
+            if stamp != settings.stamp() && !is_repeated && peer.asked.is_some() {
+                let words = words.get_or_insert_with(|| {
+                    [
+                        "DEPLOYMENT".into(),
+                        "MERGE".into(),
+                        deployment.to_string(),
+                        settings.to_string(),
+                    ]
+                });
+                peer.link.send(Purpose::Merge, words, now, out);
+                peer.merged = Some((stamps, now));
+            }
+        }
+    }
+
+    /// Takes the settings that members have sent.
+    pub(crate) fn take_settings(&mut self) -> Vec<Settings> {
+        self.peers.values_mut().filter_map(|peer| peer.settings.take()).collect()
     }
 
     /// Handles an event of a lookup or connection. Returns the result of an order.

@@ -3,6 +3,7 @@
 mod field;
 
 use crate::declaration::Shape;
+use crate::settings::{Login, Stamp};
 use field::Field;
 use lossless::{Address, DeploymentId, ShardId, Sickness, WitnessId, WitnessRef};
 use planner::Slots;
@@ -158,6 +159,20 @@ report! {
     cluster_ports: Vec<u16>,
     /// The number of shards for which the slots were last balanced; 0 before they are assigned.
     balanced_for: u16,
+
+    // Settings.
+    /// The settings that it has applied; `None` if its release has none.
+    settings: Option<Stamp>,
+    /// The settings that it has on disk.
+    saved_settings: Stamp,
+    /// They include users.
+    overrides_users: bool,
+    /// It polls a member whose release has no settings.
+    has_older_peers: bool,
+    /// How it authenticates to the others. The last is used only where the others do not suffice.
+    logins: Vec<Login>,
+    /// The same after its next restart.
+    saved_logins: Vec<Login>,
 }
 
 impl Report {

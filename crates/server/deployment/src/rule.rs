@@ -23,6 +23,12 @@ pub(crate) enum Rule {
     Healthy,
     /// A copy is removed only from a shard that has enough others on servers that stay.
     AddFirst,
+    /// Settings are written only under a version that the majorities have reserved.
+    ReserveFirst,
+    /// A majority counts only the servers that have the settings on disk.
+    SavedByMajority,
+    /// A revocation is confirmed only when no silent server can still trust its old users.
+    OutlastTrust,
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! The syntax that the state file and the witness file share: a checksum, and one entry per line.
+//! The syntax that the state file, the witness file and the settings file share: a checksum, and
+//! one entry per line.
 //!
 //! Without the checksum, a truncated file could still be valid, and a witness would forget its
 //! promises. It covers only the words, so line endings, spacing and case do not matter. Files of
@@ -12,22 +13,26 @@ pub(crate) const LATER: &str = "#+ ";
 static CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
 
 /// A line that is neither empty nor a comment.
-pub(crate) struct Entry {
+pub struct Entry {
     number: usize,
     /// The first word, in lower case.
-    pub(crate) keyword: String,
-    pub(crate) rest: String,
+    pub keyword: String,
+    /// The other words.
+    pub rest: String,
 }
 
 impl Entry {
     /// The error for a line that cannot be parsed.
-    pub(crate) fn invalid(&self) -> String {
+    pub fn invalid(&self) -> String {
         format!("line {} is invalid", self.number)
     }
 }
 
-/// Returns the entries of a file, or why it is damaged.
-pub(crate) fn read(content: &[u8]) -> Result<Vec<Entry>, String> {
+/// Returns the entries of a file.
+///
+/// # Errors
+/// Why it is damaged.
+pub fn read(content: &[u8]) -> Result<Vec<Entry>, String> {
     let content = wire::text_file::normalize(content);
     let text = String::from_utf8_lossy(&content);
     if LATER.starts_with(text.trim()) {

@@ -19,7 +19,7 @@ mod address;
 mod capacity;
 mod data_term;
 mod election;
-mod entries;
+pub mod entries;
 mod facts;
 #[cfg(test)]
 mod fixtures;
@@ -63,6 +63,6 @@ pub use record::{Member, Record, WitnessRef};
 pub use rule::Rule;
 pub use state_file::{Membership, State, StateFile};
 pub use tenure::Tenure;
-pub use text_file::Submit;
+pub use text_file::{Content, Submit, TextFile};
 pub use witness::Witness;
 pub use witness_service::{WitnessService, is_witness_request};

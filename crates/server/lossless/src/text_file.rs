@@ -16,7 +16,7 @@ const RETRY: Span = Span::millis(500);
 
 /// The file and its pending operation.
 #[derive(Debug)]
-pub(crate) struct TextFile {
+pub struct TextFile {
     path: String,
     submit: Submit,
     pending: Option<(Ticket, Operation)>,
@@ -35,25 +35,31 @@ enum Operation {
 }
 
 /// The result of reading: the content, `None` if there is no file, or why it cannot be read.
-pub(crate) type Content = Result<Option<Vec<u8>>, String>;
+pub type Content = Result<Option<Vec<u8>>, String>;
 
 impl TextFile {
+    /// A file that the caller has read already.
+    pub fn new(path: String, submit: Submit) -> Self {
+        TextFile { path, submit, pending: None, saved: 0, failure: None }
+    }
+
     /// Starts reading the file.
     pub(crate) fn open(path: String, file: FileId, submit: Submit, out: &mut Out) -> Self {
         let ticket = submit(FileOp::Open { file, path: path.clone(), mode: OpenMode::Read }, out);
-        let pending = Some((ticket, Operation::Open(file)));
-        TextFile { path, submit, pending, saved: 0, failure: None }
+        TextFile { pending: Some((ticket, Operation::Open(file))), ..TextFile::new(path, submit) }
     }
 
     pub(crate) fn path(&self) -> &str {
         &self.path
     }
 
-    pub(crate) fn saved(&self) -> u64 {
+    /// The revision of the content on disk.
+    pub fn saved(&self) -> u64 {
         self.saved
     }
 
-    pub(crate) fn is_busy(&self) -> bool {
+    /// Whether an operation is pending.
+    pub fn is_busy(&self) -> bool {
         self.pending.is_some()
     }
 
@@ -70,13 +76,7 @@ impl TextFile {
     }
 
     /// Writes `content` unless this revision is on disk, or the file is busy.
-    pub(crate) fn save(
-        &mut self,
-        revision: u64,
-        content: &dyn ToString,
-        now: Instant,
-        out: &mut Out,
-    ) {
+    pub fn save(&mut self, revision: u64, content: &dyn ToString, now: Instant, out: &mut Out) {
         let is_paused = self.failure.as_ref().is_some_and(|(_, retry)| now < *retry);
         if revision > self.saved && self.pending.is_none() && !is_paused {
             let data = with_checksum(&content.to_string()).into();
@@ -92,7 +92,7 @@ impl TextFile {
     }
 
     /// Handles a completed file operation. Returns the content when reading ends.
-    pub(crate) fn done(
+    pub fn done(
         &mut self,
         ticket: Ticket,
         result: &Result<FileOutput, FileError>,
@@ -124,7 +124,7 @@ impl TextFile {
             (Operation::Write(_), Err(error)) => {
                 if self.failure.replace((error.to_string(), now + RETRY)).is_none() {
                     let path = &self.path;
-                    let next = "Lossless mode depends on this file; check the disk. Retrying";
+                    let next = "The server depends on this file; check the disk. Retrying";
                     out.log(Level::Warning, format_args!("Cannot write '{path}': {error}. {next}"));
                 }
             }

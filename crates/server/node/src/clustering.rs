@@ -130,6 +130,13 @@ impl ClusterState {
         }
     }
 
+    /// Tells this node's proxy whether the nodes share their settings.
+    pub(crate) fn set_shares_settings(&mut self, is_shared: bool, config: &Config, out: &mut Out) {
+        if self.proxy.as_mut().is_some_and(|proxy| proxy.set_shares_settings(is_shared)) {
+            self.send_proxy_slots(config, out);
+        }
+    }
+
     /// Sends a message to the control plane.
     pub(crate) fn send_to_control_plane(&self, message: ToCluster, out: &mut Out) {
         out.send_message(self.address, Box::new(message));

@@ -17,6 +17,7 @@ mod lossless;
 mod memory;
 mod migrate;
 mod persistence;
+mod proxied;
 mod pubsub;
 mod replication;
 mod sentinel;
@@ -47,7 +48,9 @@ impl Node {
         args: &[&[u8]],
         cx: &mut RequestContext<'_>,
     ) {
-        if self.run_session_command(id, session, args, cx) {
+        if self.run_for_deployment(id, args, session, cx)
+            || self.run_session_command(id, session, args, cx)
+        {
             return;
         }
         let now = cx.now;
@@ -127,8 +130,6 @@ impl Node {
             CommandId::LosslessTakeover => self.lossless_takeover(args, session, cx),
             CommandId::LosslessRecover => self.lossless_recover(&args[2..], session, cx),
             CommandId::LosslessForget => self.lossless_forget(session, cx),
-            CommandId::DeploymentReport => self.deployment_report(&args[2..], session, cx),
-            CommandId::DeploymentOrder => self.deployment_order(&args[2..], session, cx),
             CommandId::Replay => self.begin_replay(args[1], session, cx),
             CommandId::Psync => self.psync(args, session, cx),
             CommandId::Sync => self.sync(session, cx),
@@ -153,6 +154,7 @@ impl Node {
                 Some(CommandId::Acl) => self.acl_command(id, session, args, cx),
                 Some(CommandId::Cluster) => self.cluster_command(id, args, session, cx),
                 Some(CommandId::Client) => self.client_command(id, session, args, cx),
+                Some(CommandId::Deployment) => self.deployment_command(id, &args[2..], session, cx),
                 Some(CommandId::Script) => self.script_command(id, session, args, cx),
                 Some(CommandId::Function) => self.function_command(id, session, args, cx),
                 Some(CommandId::Memory) => self.memory_command(id, session, cx),

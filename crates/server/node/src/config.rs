@@ -19,6 +19,7 @@ mod reference;
 mod resources;
 mod rewrite;
 mod rewrite_job;
+mod scope;
 mod secrets;
 mod source;
 mod title;
@@ -66,6 +67,8 @@ pub struct Config {
     pub databases: u32,
     /// `cluster-databases`, which replaces that in a cluster.
     pub cluster_databases: u32,
+    /// `hash-seed`; empty: a random one, or that of the deployment.
+    pub hash_seed: String,
     /// Which clients and requests are accepted.
     pub admission: Admission,
     /// The slow log and latency monitoring.
@@ -444,6 +447,7 @@ impl Default for Config {
             tls: Tls::default(),
             databases: 16,
             cluster_databases: 1,
+            hash_seed: String::new(),
             admission: Admission::default(),
             latency: LatencyConfig::default(),
             save: String::from("3600 1 300 100 60 10000"),

@@ -27,6 +27,8 @@ pub(crate) enum FileOwner {
     Lossless,
     /// The file of this node as a witness.
     Witness,
+    /// The settings of the deployment.
+    Settings,
     /// Copies of data that is about to be replaced.
     Rescue,
     /// The empty RDB file after FLUSHALL.
@@ -60,6 +62,7 @@ impl FileOwner {
             EventLog,
             Lossless,
             Witness,
+            Settings,
             Rescue,
             EmptyDump,
             Snapshot,

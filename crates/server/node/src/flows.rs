@@ -32,6 +32,7 @@ mod replicated_scripts;
 mod role;
 mod saving;
 mod sentinels;
+mod shared_scripts;
 mod shutdown;
 mod slot_migration;
 

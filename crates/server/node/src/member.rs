@@ -7,6 +7,8 @@ pub(crate) struct Member {
     /// Its ID in a replica set. It is random until the server joins, and saved from then on.
     id: NodeId,
     hostname: String,
+    /// The hash seed that it uses while neither a directive nor the deployment has one.
+    hash_seed: String,
     /// What the manager last saw of its role.
     reported: ShardRole,
 }
@@ -20,10 +22,14 @@ pub(crate) struct ShardRole {
 }
 
 impl Member {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64, hash_seed: String) -> Self {
         let mut rng = Rng::new(seed);
         let id = NodeId::random(|| rng.next_u64());
-        Member { id, hostname: String::new(), reported: ShardRole::default() }
+        Member { id, hostname: String::new(), hash_seed, reported: ShardRole::default() }
+    }
+
+    pub(crate) fn hash_seed(&self) -> &str {
+        &self.hash_seed
     }
 
     pub(crate) fn id(&self) -> NodeId {

@@ -23,6 +23,7 @@ use crate::replica::PrimaryLink;
 use crate::replication_stream::{ReplicationStream, new_id};
 use crate::request::{CommandDispatch, ParsedInput, specs};
 use crate::scripting::Scripting;
+use crate::shared_settings::{Changes, SharedSettings, Verification};
 use crate::shutdown::Shutdown;
 use crate::slot_jobs::{ShardMarkers, SlotClaims, SlotExport, SlotImport, SlotJobs, SlotPause};
 use crate::snapshot::Snapshot;
@@ -49,7 +50,7 @@ use store::random::Random;
 pub struct Setup {
     /// The configuration.
     pub config: Config,
-    /// The random key of the keyspace's hash function.
+    /// Random bytes, from which the hash seed and generated passwords are derived.
     pub secret: [u8; 16],
     /// `run_id`: forty hexadecimal digits, new for each process.
     pub run_id: String,
@@ -129,6 +130,9 @@ pub struct Node {
     pub(crate) member: Member,
     pub(crate) proxy_route: ProxyRoute,
     pub(crate) manager: Manager,
+    pub(crate) shared: SharedSettings,
+    pub(crate) changes: Changes,
+    pub(crate) verification: Verification,
     /// In cluster mode only.
     pub(crate) clustering: Option<ClusterState>,
 
@@ -165,7 +169,10 @@ impl Node {
     /// Creates a node that has not started yet.
     pub fn new(setup: Setup) -> Self {
         let (clustered, seed) = (setup.config.cluster.enabled, seed(&setup.run_id));
-        Node::assemble(setup, clustered, seed, Random::new(seed), FileIds::default())
+        let mut node =
+            Node::assemble(setup, clustered, seed, Random::new(seed), FileIds::default());
+        node.follow_hash_seed();
+        node
     }
 
     fn assemble(
@@ -180,6 +187,7 @@ impl Node {
             stream: ReplicationStream::new(new_id(&mut random)),
             witness: new_witness(&setup.config, file_ids.next(), seed),
             rewriting: ConfigRewriter::new(&setup.config),
+            shared: SharedSettings::new(&setup.config),
             config: setup.config,
             run_id: setup.run_id,
             random,
@@ -225,7 +233,9 @@ impl Node {
             event_log: EventLog::default(),
             lossless: LosslessMode::new(seed.rotate_left(17)),
             held: HeldReplies::default(),
-            member: Member::new(seed.rotate_left(29)),
+            member: Member::new(seed.rotate_left(29), crate::hash_seed::derive(&setup.secret)),
+            changes: Changes::default(),
+            verification: Verification::default(),
             proxy_route: ProxyRoute::new(setup.proxy.filter(|_| !clustered)),
             manager: Manager::new(machine::Rng::new(seed.rotate_left(41)).next_u64()),
             clustering: clustered.then(|| ClusterState::new(setup.control, setup.proxy)),
@@ -245,6 +255,19 @@ impl Node {
             self.certificates = Certificates::loaded(settings, info);
         }
         self
+    }
+
+    /// Sets the deployment's settings, which have been applied to the configuration.
+    #[must_use]
+    pub fn with_settings(mut self, settings: SharedSettings) -> Self {
+        self.shared = settings;
+        self.follow_hash_seed();
+        self
+    }
+
+    /// The configuration in force.
+    pub fn config(&self) -> &Config {
+        &self.config
     }
 
     /// Sets the address of the process's [`LeaseKeeper`](lossless::LeaseKeeper).
@@ -355,7 +378,7 @@ impl Node {
         }
         self.advance_deployment(now, out);
         self.advance_role_check(now, out);
-        self.advance_acl_file(out);
+        self.advance_acl_file(now, out);
         self.run_postponed(now, out);
         self.advance_load(now, out);
         if self.rescue.is_pending() {
@@ -460,8 +483,14 @@ impl Node {
         let special = if special { gate::ALL } else { 0 };
         let open = self.config.admission.debug_command == Allowed::Yes;
         let protected = if open { 0 } else { gate::PROTECTED };
-        self.active_gates =
-            protected | self.loading_gates() | unsound | access | self.memory_gate() | special;
+        let deployment = if self.lossless.mode().is_declared() { gate::DEPLOYMENT } else { 0 };
+        self.active_gates = deployment
+            | protected
+            | self.loading_gates()
+            | unsound
+            | access
+            | self.memory_gate()
+            | special;
         if replica {
             // Only for the AOF: a replica's own writes are not in the replication stream.
             self.data.effects.record(!self.config.replica.read_only && self.config.aof.on);
@@ -557,6 +586,10 @@ impl Node {
             FileOwner::EventLog => self.event_log.file_done(ticket, result, now.mono, out),
             FileOwner::Lossless => self.state_file_done(ticket, result, now, out),
             FileOwner::Witness => self.witness_file_done(ticket, result, now, out),
+            FileOwner::Settings => {
+                self.shared.file_done(ticket, result, now.mono, out);
+                self.manager.wake();
+            }
             FileOwner::Rescue => self.rescue.step(ticket, result, out),
             FileOwner::EmptyDump => self.on_empty_dump_done(ticket, result, now, out),
             FileOwner::Snapshot => self.save_step(ticket, result, now, out),
@@ -606,7 +639,13 @@ impl Machine for Node {
         if self.primary_link.is_link(conn) {
             self.handle(now, Event::Received { conn, bytes }, out)
         } else {
-            self.received(conn, bytes, ParsedInput::of(parsed), now, out)
+            self.received(
+                conn,
+                bytes,
+                ParsedInput::of(parsed, self.data.keyspace.hasher()),
+                now,
+                out,
+            )
         }
     }
 

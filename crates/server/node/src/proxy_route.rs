@@ -1,7 +1,7 @@
 //! Where the `proxy-port` of a replica set's server leads, and the manual failover for which all
 //! proxy ports hold their requests.
 
-use connector::{HoldRoute, Route, Target};
+use connector::{HoldRoute, ReplicaSetRoute, Route, Target};
 use lossless::Address;
 use machine::{Instant, Out, Span, Token};
 
@@ -17,6 +17,8 @@ pub(crate) struct ProxyRoute {
     primary: Option<Address>,
     /// The route that the proxy was last sent.
     route: Option<Route>,
+    /// The same for what it needs in addition.
+    replica_set: Option<ReplicaSetRoute>,
     handover: Option<Handover>,
 }
 
@@ -37,11 +39,34 @@ struct Handover {
 
 impl ProxyRoute {
     pub(crate) fn new(forwarder: Option<machine::Address>) -> Self {
-        ProxyRoute { forwarder, primary: None, route: None, handover: None }
+        ProxyRoute { forwarder, primary: None, route: None, replica_set: None, handover: None }
     }
 
     pub(crate) fn primary(&self) -> Option<&Address> {
         self.primary.as_ref()
+    }
+
+    /// Sends the proxy what it needs in addition to the route, if that has changed.
+    pub(crate) fn describe(&mut self, replica_set: ReplicaSetRoute, out: &mut Out) {
+        if let Some(forwarder) = self.forwarder
+            && self.replica_set.as_ref() != Some(&replica_set)
+        {
+            out.send_message(forwarder, Box::new(replica_set.clone()));
+            self.replica_set = Some(replica_set);
+        }
+    }
+
+    /// A route, and the same for `proxy-read-port`. The clients of that port stay with the proxy,
+    /// which has to see their reads.
+    fn with_read_route(&self, route: Route) -> impl Iterator<Item = Route> + use<> {
+        let port = self.replica_set.as_ref().map_or(0, |replica_set| replica_set.read_port);
+        let (name, target) = (format!("{} (reads)", route.name), route.target.clone());
+        [route].into_iter().chain((port != 0).then_some(Route {
+            name,
+            port,
+            target,
+            listener: None,
+        }))
     }
 
     /// Routes the proxy port `port` of the deployment `name`. Returns the previous primary if the
@@ -62,7 +87,9 @@ impl ProxyRoute {
         if let Some(forwarder) = self.forwarder
             && self.route.as_ref() != Some(&route)
         {
-            out.send_message(forwarder, Box::new(route.clone()));
+            for route in self.with_read_route(route.clone()) {
+                out.send_message(forwarder, Box::new(route));
+            }
         }
         self.route = Some(route);
         let new = primary.filter(|new| self.primary.as_ref() != Some(new))?;
@@ -82,14 +109,18 @@ impl ProxyRoute {
     /// Closes `proxy-port`.
     pub(crate) fn close(&mut self, out: &mut Out) {
         if let Some((forwarder, route)) = self.forwarder.zip(self.route.take()) {
-            out.send_message(forwarder, Box::new(Route { port: 0, ..route }));
+            for route in self.with_read_route(route) {
+                out.send_message(forwarder, Box::new(Route { port: 0, ..route }));
+            }
         }
     }
 
     /// Has the proxy hold its requests until the primary has changed.
     pub(crate) fn hold(&self, out: &mut Out) {
-        if let Some((forwarder, route)) = self.forwarder.zip(self.route.as_ref()) {
-            out.send_message(forwarder, Box::new(HoldRoute(route.name.clone())));
+        if let Some((forwarder, route)) = self.forwarder.zip(self.route.clone()) {
+            for route in self.with_read_route(route) {
+                out.send_message(forwarder, Box::new(HoldRoute(route.name)));
+            }
         }
     }
 }

@@ -9,6 +9,7 @@ mod authorize;
 mod blocking;
 mod cost;
 mod decode;
+mod deployment;
 mod execute;
 mod parsed;
 mod postponed;

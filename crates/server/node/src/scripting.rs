@@ -2,16 +2,18 @@
 //! the event loop.
 
 mod libraries;
+mod note;
 mod run;
 mod script_cache;
 
 pub(crate) use libraries::{FunctionSizes, Libraries, RestorePolicy};
+pub(crate) use note::ScriptNote;
 pub(crate) use run::{Callee, PendingTransaction, ScriptRules, ScriptRun, ScriptSessionState};
 pub(crate) use script_cache::ScriptSha;
 
 use cluster::message::ToNode;
 use machine::{ConnId, Instant};
-use script::{Engine, Flags, header};
+use script::{Engine, Flags, digest, header};
 use script_cache::ScriptCache;
 use std::collections::BTreeMap;
 use wire::command::CommandId;
@@ -32,6 +34,10 @@ pub(crate) struct Scripting {
     cache: ScriptCache,
     /// `evicted_scripts`.
     evicted: u64,
+    /// The last evicted script that the replicas have, until they are told.
+    evicted_shared: Option<ScriptSha>,
+    /// This server's scripts come from its primary.
+    is_replica: bool,
     libraries: Libraries,
     /// The script that has paused.
     run: Option<Box<ScriptRun>>,
@@ -61,8 +67,57 @@ impl Scripting {
         };
         let engine = engine(&mut self.engine, version)?;
         let flags = self.cache.add(name, text, engine)?;
-        self.evicted += u64::from(self.cache.trim(engine));
+        if let Some(oldest) = self.cache.excess(self.is_replica) {
+            self.evicted += 1;
+            self.evicted_shared = self.cache.evict(&oldest, engine).then_some(oldest);
+        }
         Ok(flags)
+    }
+
+    /// Returns the notes that the replicas need in order to have a cached script.
+    pub(crate) fn share(&mut self, name: &ScriptSha) -> impl Iterator<Item = ScriptNote> + use<> {
+        self.is_replica = false;
+        self.evicted_shared.take().map(ScriptNote::Evict).into_iter().chain(self.cache.share(name))
+    }
+
+    /// Whether a request would change the script cache of the replicas.
+    pub(crate) fn needs_note(&self, id: CommandId, args: &[&[u8]]) -> bool {
+        let is_new = |text, is_pinned| !self.cache.is_shared(digest(text).as_bytes(), is_pinned);
+        match id {
+            CommandId::Eval | CommandId::EvalRo => is_new(args[1], false),
+            CommandId::ScriptLoad => is_new(args[2], true),
+            id => id == CommandId::ScriptFlush,
+        }
+    }
+
+    /// Caches a script of another server. Returns its name, unless it does not compile.
+    pub(crate) fn add(&mut self, text: &[u8], is_pinned: bool) -> Option<ScriptSha> {
+        let name = ScriptSha::try_from(digest(text).as_bytes()).ok()?;
+        if is_pinned {
+            self.load(&name, text).ok()?;
+        } else {
+            self.find(&name, Some(text), crate::REDIS_VERSION).ok()?;
+        }
+        Some(name)
+    }
+
+    /// Applies a note of the primary or of a file.
+    pub(crate) fn apply(&mut self, note: ScriptNote) {
+        self.is_replica = true;
+        match (note, &mut self.engine) {
+            (ScriptNote::Add { text, is_pinned }, _) => {
+                self.add(&text, is_pinned).and_then(|name| self.cache.share(&name));
+            }
+            (ScriptNote::Evict(name), Some(engine)) => drop(self.cache.evict(&name, engine)),
+            (ScriptNote::Evict(_), None) => {}
+            (ScriptNote::Flush, _) => self.flush(),
+        }
+        self.evicted_shared = None;
+    }
+
+    /// The notes that give another server all cached scripts.
+    pub(crate) fn notes(&self) -> impl Iterator<Item = ScriptNote> {
+        self.cache.notes()
     }
 
     /// Returns the flags of the script or function that a request calls, if it is known.
@@ -77,9 +132,13 @@ impl Scripting {
         }
     }
 
-    /// Keeps a script cached until SCRIPT FLUSH.
-    pub(crate) fn keep(&mut self, name: &ScriptSha) {
+    /// Caches a script for SCRIPT LOAD. It is never evicted, and displaces no other script.
+    pub(crate) fn load(&mut self, name: &ScriptSha, text: &[u8]) -> Result<(), String> {
+        if self.cache.touch(name).is_none() {
+            self.cache.add(name, text, engine(&mut self.engine, crate::REDIS_VERSION)?)?;
+        }
         self.cache.keep(name);
+        Ok(())
     }
 
     /// Keeps a script of the replication stream or the AOF. SCRIPT FLUSH does not remove it.

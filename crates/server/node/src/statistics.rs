@@ -13,8 +13,9 @@ pub(crate) use command_log::{CommandLogs, LogType};
 pub(crate) use doctor::latency_doctor;
 pub(crate) use graph::latency_graph;
 pub(crate) use hot_keys::{Cost, HotKeys, Ranking};
-pub(crate) use info_format::{Field, human};
+pub(crate) use info_format::Field;
 pub(crate) use slot_counters::{SlotCounters, SlotStats, is_in_shard};
+pub(crate) use wire::number::human;
 
 use crate::config::LatencyConfig;
 use latency::Latency;

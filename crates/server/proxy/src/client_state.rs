@@ -3,6 +3,7 @@
 //! A client can be moved while no request is unanswered, and all of its state on the server comes
 //! from commands that can be repeated, such as AUTH and SELECT.
 
+use crate::reads::is_replica_read;
 use std::collections::VecDeque;
 use wire::command::{self, CommandId, Group};
 use wire::reply_scanner::StreamScanner;
@@ -22,6 +23,8 @@ enum Change {
     Discard,
     Watch,
     Unwatch,
+    /// Its effect cannot be moved to another primary, but does not concern reads.
+    Stay,
     /// It cannot be repeated, or its effect is unknown.
     Pin,
 }
@@ -44,11 +47,16 @@ pub(crate) struct ClientState {
     /// The unanswered requests that change the state, by their number.
     changes: VecDeque<(u64, Change)>,
     setup: Vec<(CommandId, Vec<u8>)>,
+    /// Counts the changes of `setup`.
+    setup_version: u64,
+    /// READONLY: its reads may go to a replica.
+    prefers_replica: bool,
     /// How many repeated commands the new server has yet to answer.
     repeating: usize,
     in_transaction: bool,
     is_watching: bool,
     has_moved: bool,
+    must_stay: bool,
     /// The client can never be moved, so nothing is followed any more.
     is_pinned: bool,
 }
@@ -61,12 +69,42 @@ impl ClientState {
 
     /// Whether the client can be moved once its server has answered what it has been sent.
     pub(crate) fn can_wait(&self) -> bool {
-        !self.is_pinned && !self.in_transaction && !self.is_watching && self.requests.is_idle()
+        !self.must_stay && self.may_read_elsewhere()
     }
 
     pub(crate) fn can_move(&self) -> bool {
+        self.can_wait() && !self.awaits_replies()
+    }
+
+    /// Whether another server could run the client's next request, given its [`Self::setup`].
+    pub(crate) fn may_read_elsewhere(&self) -> bool {
+        !self.is_pinned && !self.in_transaction && !self.is_watching && self.requests.is_idle()
+    }
+
+    /// Whether the server is known to have unanswered requests.
+    pub(crate) fn awaits_replies(&self) -> bool {
         let is_answered = self.answered == self.sent && self.replies.is_idle();
-        self.can_wait() && is_answered && !self.is_repeating()
+        !self.is_pinned && (!is_answered || self.is_repeating())
+    }
+
+    #[inline]
+    pub(crate) fn prefers_replica(&self) -> bool {
+        self.prefers_replica && !self.is_pinned
+    }
+
+    /// The client begins as if it had sent READONLY.
+    pub(crate) fn prefer_replica(&mut self) {
+        self.prefers_replica = true;
+    }
+
+    /// Whether the client wants a replica to answer this request.
+    pub(crate) fn is_replica_read(&self, request: &[u8]) -> bool {
+        self.prefers_replica() && find_command(request).is_some_and(is_replica_read)
+    }
+
+    /// The commands that give another server the client's state, and their version.
+    pub(crate) fn setup(&self) -> (u64, impl Iterator<Item = &[u8]>) {
+        (self.setup_version, self.setup.iter().map(|(_, request)| &request[..]))
     }
 
     /// Whether the new server has yet to confirm the state. No request may run before that.
@@ -114,7 +152,16 @@ impl ClientState {
             return Err(Disconnect);
         }
         let change = command.map_or(Some(Change::Pin), |command| change_of(command, request));
-        let Some(change) = change.filter(|_| !self.is_pinned) else { return Ok(()) };
+        let is_new = |change: &Change| match change {
+            // A pipeline may have any number of them.
+            Change::Stay => {
+                !self.must_stay && self.changes.back().is_none_or(|(_, last)| last != change)
+            }
+            _ => true,
+        };
+        let Some(change) = change.filter(|change| !self.is_pinned && is_new(change)) else {
+            return Ok(());
+        };
         self.changes.push_back((self.sent, change));
         if self.changes.len() > MAX_CHANGES || id == Some(CommandId::ClientReply) {
             self.pin();
@@ -153,6 +200,7 @@ impl ClientState {
         match change {
             // A rejected EXEC ends the transaction too.
             Change::Exec if self.in_transaction => self.end_transaction(),
+            Change::Stay => self.must_stay = true,
             _ if self.has_failed => {}
             Change::Multi => self.in_transaction = true,
             Change::Exec | Change::Discard => self.end_transaction(),
@@ -170,6 +218,12 @@ impl ClientState {
     fn record(&mut self, id: CommandId, request: Vec<u8>) {
         // Some clients send SELECT before every command.
         self.setup.pop_if(|(last, _)| *last == id && id == CommandId::Select);
+        if matches!(id, CommandId::Readonly | CommandId::Readwrite) {
+            self.prefers_replica = id == CommandId::Readonly;
+            self.setup
+                .retain(|(other, _)| !matches!(other, CommandId::Readonly | CommandId::Readwrite));
+        }
+        self.setup_version += 1;
         self.setup.push((id, request));
         if self.setup.iter().map(|(_, request)| request.len()).sum::<usize>() > MAX_SETUP {
             self.pin();
@@ -196,7 +250,8 @@ fn change_of(command: &command::Command, request: &[u8]) -> Option<Change> {
     use CommandId::*;
     Some(match command.id {
         Auth | Hello | Select | ClientSetname | ClientSetinfo | ClientCapa | ClientNoEvict
-        | ClientNoTouch | ScriptLoad | HimportPrepare | HimportDiscard | HimportDiscardall => {
+        | ClientNoTouch | Readonly | Readwrite | ScriptLoad | HimportPrepare | HimportDiscard
+        | HimportDiscardall => {
             Change::Setup(command.id, request.iter().take(MAX_SETUP + 1).copied().collect())
         }
         Multi => Change::Multi,
@@ -204,9 +259,11 @@ fn change_of(command: &command::Command, request: &[u8]) -> Option<Change> {
         Discard => Change::Discard,
         Watch => Change::Watch,
         Unwatch => Change::Unwatch,
-        // A cursor would skip elements on another server.
-        Scan | Hscan | Sscan | Zscan => Change::Pin,
-        Wait | Waitaof | ScriptDebug | Debug | Monitor | Sync | Psync | Replconf => Change::Pin,
+        // A cursor would skip elements on a server with another hash seed.
+        Scan | Hscan | Sscan | Zscan | Wait | Waitaof | ClientId | DeploymentProxied => {
+            Change::Stay
+        }
+        ScriptDebug | Debug | Monitor | Sync | Psync | Replconf | DeploymentLogin => Change::Pin,
         Ping | Echo | Publish | Spublish | ClientGetname | ClientInfo | ClientList => return None,
         _ if matches!(command.group, Group::Connection | Group::Pubsub) => Change::Pin,
         _ => return None,

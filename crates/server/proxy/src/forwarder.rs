@@ -4,10 +4,14 @@
 //! requests wait instead, and those that [can be moved](ClientState) continue on the new primary.
 //! A primary in the same process gets the sockets of new clients, so that nothing is copied.
 
+mod replica_reads;
+
 use crate::client_state::{ClientState, Disconnect};
+use crate::greeting::{Greeting, Transport};
 use crate::pairs::{Client, End, Pairs};
 use crate::ports::Ports;
-use connector::{ConnectAttempt, HoldRoute, Route, Target};
+use crate::readers::{Failure, Readers};
+use connector::{ConnectAttempt, HoldRoute, ReplicaSetRoute, Route, RouteTls, Target};
 use core::net::IpAddr;
 use machine::{
     Action, Address, ConnId, Detail, Event, Instant, Level, Machine, Now, Out, Peer, Span, Status,
@@ -57,6 +61,9 @@ pub struct Forwarder {
     moves_clients: bool,
     /// The sender of the routes.
     owner: Address,
+    /// Present if the routes lead to a replica set.
+    replica_set: Option<ReplicaSetRoute>,
+    readers: Readers,
     /// The routes whose requests wait for a new target, and until when.
     holds: BTreeMap<String, Instant>,
     waiting: BTreeMap<ConnId, WaitingClient>,
@@ -100,13 +107,23 @@ impl WaitingClient {
             is_new: false,
         }
     }
+}
 
-    /// The address to connect from. A server applies protected mode and its `local` restrictions by
-    /// the source address, so a remote client must not reach it from a loopback address.
-    fn source(&self, target: &Target, configured: Option<IpAddr>) -> Option<IpAddr> {
-        let over_loopback = self.over_loopback || target.host.parse().is_ok_and(is_loopback);
-        self.client.entry.filter(|_| over_loopback).or(configured)
-    }
+/// The address to connect from. A server applies protected mode and its `local` restrictions by
+/// the source address, so a remote client must not reach it from a loopback address.
+fn source_for(
+    client: &Client,
+    target: &Target,
+    over_loopback: bool,
+    configured: Option<IpAddr>,
+) -> Option<IpAddr> {
+    let over_loopback = over_loopback || target.host.parse().is_ok_and(is_loopback);
+    client.entry.filter(|_| over_loopback).or(configured)
+}
+
+/// Whether the server at the other end would take a remote client for a local one.
+fn appears_local(client: &Client, peer: &Peer) -> bool {
+    client.entry.is_some() && matches!(peer, Peer::Tcp { local, .. } if is_loopback(local.ip()))
 }
 
 impl Forwarder {
@@ -118,6 +135,8 @@ impl Forwarder {
             max_clients: setup.clients,
             moves_clients: setup.moves_clients,
             owner: Address(0),
+            replica_set: None,
+            readers: Readers::default(),
             holds: BTreeMap::new(),
             waiting: BTreeMap::new(),
             due: BTreeSet::new(),
@@ -155,13 +174,14 @@ impl Forwarder {
         }
         for route in self.ports.open_routes().cloned().collect::<Vec<Route>>() {
             for conn in self.pairs.of(&route.name) {
+                self.leave_replica(conn, Failure::None, now, out);
                 if self.pairs.client_mut(conn).is_some_and(|client| client.state.can_move()) {
                     if let Some(server) = self.pairs.other(conn) {
                         out.close(server);
                     }
                     self.detach(conn, now, out);
                 } else {
-                    self.finished(conn, out);
+                    self.finished(conn, now, out);
                 }
             }
             self.ports.drop_listeners(&route.name, out);
@@ -171,7 +191,10 @@ impl Forwarder {
     /// Takes a client from its server. It waits for the next one if it can be moved there.
     fn detach(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
         let is_client = self.pairs.client_mut(conn).is_some();
-        let client = self.pairs.remove(conn).filter(|end| !end.finished).and_then(|end| end.client);
+        let client = if is_client { Some(conn) } else { self.pairs.other(conn) };
+        let is_answered = client.is_none_or(|client| self.readers.remove(client, now, out));
+        let end = self.pairs.remove(conn).filter(|end| is_answered && !end.finished);
+        let client = end.and_then(|end| end.client);
         match client
             .filter(|client| self.holds.contains_key(&client.route) && client.state.can_move())
         {
@@ -197,9 +220,10 @@ impl Forwarder {
         now: Instant,
         out: &mut Out,
     ) {
-        let Some(route) = self.ports.name(listener).map(String::from) else {
-            return out.close(conn);
-        };
+        let port = if let Peer::Tcp { local, .. } = peer { local.port() } else { 0 };
+        let is_decrypted = listener == Token::STARTED_TLS;
+        let name = if is_decrypted { self.ports.name_at(port) } else { self.ports.name(listener) };
+        let Some(route) = name.map(String::from) else { return out.close(conn) };
         if self.pairs.count() + self.waiting.len() >= self.max_clients {
             out.queue(conn, format!("-{TOO_MANY_CLIENTS}\r\n").as_bytes());
             return out.close_after_flush(conn);
@@ -208,10 +232,21 @@ impl Forwarder {
             Peer::Tcp { local, .. } if !session::is_local(peer) => Some(local.ip().to_canonical()),
             _ => None,
         };
-        let state = ClientState::new(!self.moves_clients);
-        let waiting = WaitingClient::new(Box::new(Client { route, entry, state }), now);
+        let mut client = Client {
+            route,
+            entry,
+            state: ClientState::new(!self.moves_clients),
+            ..Client::default()
+        };
+        if is_decrypted {
+            client.transport = Transport::Decrypted(out.take_client_certificate());
+        }
+        if self.replica_set.as_ref().is_some_and(|route| port != 0 && route.read_port == port) {
+            client.state.prefer_replica();
+        }
+        let waiting = WaitingClient::new(Box::new(client), now);
         out.act(Action::PauseReads { conn });
-        self.wait(conn, WaitingClient { is_new: true, ..waiting }, out);
+        self.wait(conn, WaitingClient { is_new: !is_decrypted, ..waiting }, out);
     }
 
     /// Reschedules a waiting client.
@@ -255,11 +290,18 @@ impl Forwarder {
             self.forget(conn);
             return out.act(Action::Transfer { conn, to: self.owner, listener });
         }
+        let tls = self.replica_set.as_ref().map(|route| &route.tls);
+        if waiting.is_new && matches!(tls, Some(RouteTls::Decrypt | RouteTls::DecryptWithUsers(_)))
+        {
+            self.forget(conn);
+            return out.act(Action::StartTls { conn });
+        }
         self.count += 1;
-        let token = Token(self.count);
+        let (token, client) = (Token(self.count), &waiting.client);
         self.attempts.insert(token, conn);
+        let source = source_for(client, target, waiting.over_loopback, self.source);
         waiting.reach =
-            Some(ConnectAttempt::begin(target, waiting.source(target, self.source), token, out));
+            Some(ConnectAttempt::begin_with(target, source, client.uses_tls(), token, out));
         self.reschedule(conn, late);
     }
 
@@ -275,9 +317,7 @@ impl Forwarder {
         let client = self.attempts.remove(&token);
         let waiting = client.and_then(|client| Some((client, self.forget(client)?)));
         let Some((client, mut waiting)) = waiting else { return out.close(server) };
-        if waiting.client.entry.is_some()
-            && matches!(peer, Peer::Tcp { local, .. } if is_loopback(local.ip()))
-        {
+        if appears_local(&waiting.client, peer) {
             out.close(server);
             if waiting.over_loopback {
                 out.queue(client, APPEARS_LOCAL);
@@ -303,6 +343,12 @@ impl Forwarder {
             self.ports.drop_listeners(&waiting.client.route, out);
             return out.close(client);
         }
+        if let Some(route) = &self.replica_set {
+            let mut requests = Vec::new();
+            waiting.client.greeting =
+                Greeting::begin(&waiting.client.transport, &route.tls, false, &mut requests);
+            out.queue(server, &requests);
+        }
         waiting.client.state.on_connected().for_each(|request| out.queue(server, request));
         self.pairs.insert(client, server, waiting.client);
         // Input that arrived while connecting is still buffered.
@@ -318,25 +364,44 @@ impl Forwarder {
         }
     }
 
-    fn received(&mut self, conn: ConnId, bytes: &[u8], out: &mut Out) {
+    fn received(&mut self, conn: ConnId, bytes: &[u8], now: Instant, out: &mut Out) {
         let Some(&mut End { other, finished: false, .. }) = self.pairs.end_mut(conn) else {
             // The server is not connected yet, or the client is being closed.
             return out.act(Action::PauseReads { conn });
         };
         let forwarded = match self.pairs.client_mut(conn) {
-            Some(Client { route, state, .. }) => {
-                if state.is_repeating() || self.holds.contains_key(route) && state.can_wait() {
+            Some(Client { route, state, greeting, .. }) => {
+                let is_held = self.holds.contains_key(route) && state.can_wait();
+                if is_held || state.is_repeating() || greeting.blocks_requests() {
                     return out.act(Action::PauseReads { conn });
+                } else if state.prefers_replica() || self.readers.is_busy(conn) {
+                    return self.split_requests(conn, other, bytes, now, out);
                 }
+                out.consumed(bytes.len());
                 state.on_requests(bytes).map(|()| bytes)
             }
             None => self.replies_for(other, bytes, out),
         };
-        out.consumed(bytes.len());
-        let Ok(bytes) = forwarded else {
+        self.forward(conn, other, forwarded, now, out);
+    }
+
+    /// Passes bytes from one end of a pair to the other, or ends the pair.
+    #[inline]
+    fn forward(
+        &mut self,
+        conn: ConnId,
+        other: ConnId,
+        bytes: Result<&[u8], Disconnect>,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        let Ok(bytes) = bytes else {
             self.pairs.remove(conn);
-            out.close_after_flush(conn);
-            return out.close_after_flush(other);
+            for end in [conn, other] {
+                self.readers.remove(end, now, out);
+                out.close_after_flush(end);
+            }
+            return;
         };
         out.queue(other, bytes);
         if out.queued(other) > MAX_QUEUED {
@@ -352,12 +417,25 @@ impl Forwarder {
         bytes: &'a [u8],
         out: &mut Out,
     ) -> Result<&'a [u8], Disconnect> {
-        let state = &mut self.pairs.client_mut(conn).ok_or(Disconnect)?.state;
-        let (was_repeating, could_wait) = (state.is_repeating(), state.can_wait());
-        let bytes = state.on_replies(bytes)?;
+        out.consumed(bytes.len());
+        let Client { state, greeting, awaits_primary, .. } =
+            self.pairs.client_mut(conn).ok_or(Disconnect)?;
+        let (was_blocked, could_wait) =
+            (state.is_repeating() || greeting.blocks_requests(), state.can_wait());
+        let taken = greeting.take_replies(bytes).map_err(|refusal| {
+            out.queue(conn, refusal);
+            Disconnect
+        })?;
+        if greeting.is_pending() {
+            out.consumed(taken);
+            return Ok(&[]);
+        }
+        let bytes = state.on_replies(&bytes[taken..])?;
         // A transaction that has turned out to be open may still end before the failover.
         let is_released = could_wait && !state.can_wait() && !self.holds.is_empty();
-        if was_repeating && !state.is_repeating() || is_released {
+        let is_drained = *awaits_primary && !state.awaits_replies();
+        *awaits_primary &= !is_drained;
+        if was_blocked && !state.is_repeating() || is_released || is_drained {
             out.act(Action::ResumeReads { conn });
         }
         Ok(bytes)
@@ -365,7 +443,8 @@ impl Forwarder {
 
     /// A client that half-closes still gets its replies: the half-close is forwarded after its
     /// requests, and the server closes the connection when it has replied.
-    fn finished(&mut self, conn: ConnId, out: &mut Out) {
+    fn finished(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
+        self.leave_replica(conn, Failure::None, now, out);
         let Some(client) = self.pairs.end_mut(conn).filter(|end| end.client.is_some()) else {
             return out.close(conn);
         };
@@ -374,6 +453,9 @@ impl Forwarder {
     }
 
     fn drained(&mut self, conn: ConnId, out: &mut Out) {
+        if let Some(replica) = self.readers.conn_of(conn) {
+            out.act(Action::ResumeReads { conn: replica });
+        }
         let Some(sender) = self.pairs.other(conn) else { return };
         let has_finished = self.pairs.end_mut(sender).is_some_and(|end| end.finished);
         if !has_finished {
@@ -407,6 +489,16 @@ impl Forwarder {
             self.due.pop_first();
             self.connect(conn, now, out);
         }
+        for conn in self.readers.timed_out(now) {
+            // A client that does not read its replies says nothing about the replica.
+            let is_slow = out.queued(conn) > MAX_QUEUED;
+            self.leave_replica(
+                conn,
+                if is_slow { Failure::Client } else { Failure::Replica },
+                now,
+                out,
+            );
+        }
         self.ports.retry_failed(now, out);
     }
 }
@@ -415,10 +507,11 @@ impl Machine for Forwarder {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         let mono = now.mono;
         match event {
-            Event::Received { conn, bytes } => self.received(conn, bytes, out),
+            event if self.on_replica_event(&event, mono, out) => {}
+            Event::Received { conn, bytes } => self.received(conn, bytes, mono, out),
             Event::Started => out.keep_half_open(),
             Event::Drained { conn } => self.drained(conn, out),
-            Event::HalfClosed { conn } => self.finished(conn, out),
+            Event::HalfClosed { conn } => self.finished(conn, mono, out),
             Event::Accepted { conn, listener, peer } => {
                 self.accepted(conn, peer, listener, mono, out);
             }
@@ -429,6 +522,8 @@ impl Machine for Forwarder {
             Event::Message { from, message } => {
                 if let Some(HoldRoute(name)) = message.downcast_ref() {
                     self.holds.insert(name.clone(), mono + HOLD_TIME);
+                } else if let Some(route) = message.downcast_ref::<ReplicaSetRoute>() {
+                    self.replica_set = Some(route.clone());
                 } else if message.is::<CloseClients>() {
                     self.close_clients(mono, out);
                 } else if let Ok(route) = message.downcast::<Route>() {
@@ -461,6 +556,7 @@ impl Machine for Forwarder {
 
     fn deadline(&self) -> Option<Instant> {
         let next = self.due.first().map(|(next, _)| *next);
-        next.into_iter().chain(self.ports.again()).chain(self.holds.values().copied()).min()
+        let timers = [next, self.ports.again(), self.readers.deadline()];
+        timers.into_iter().flatten().chain(self.holds.values().copied()).min()
     }
 }

@@ -11,11 +11,14 @@
 mod client_state;
 mod discovery;
 mod forwarder;
+mod greeting;
 mod migration_markers;
 mod pairs;
 mod poller;
 pub mod pools;
 mod ports;
+mod readers;
+mod reads;
 mod relay;
 
 pub use discovery::{DiscoveryConfig, PrimaryDiscovery};

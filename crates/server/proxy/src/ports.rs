@@ -46,6 +46,11 @@ impl Ports {
         self.listeners.get(&listener).map(|(name, ..)| name.as_str())
     }
 
+    /// Returns the name of the route that has this port.
+    pub(crate) fn name_at(&self, port: u16) -> Option<&str> {
+        self.routes.values().find(|route| route.port == port).map(|route| route.name.as_str())
+    }
+
     pub(crate) fn route(&self, name: &str) -> Option<&Route> {
         self.routes.get(name)
     }

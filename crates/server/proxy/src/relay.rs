@@ -10,6 +10,7 @@ pub(crate) mod config;
 mod deferred;
 mod flows;
 mod frontends;
+mod info;
 mod links;
 mod login;
 mod merge;
@@ -19,6 +20,7 @@ mod request;
 mod retries;
 mod shutdown;
 mod statistics;
+mod trackers;
 
 use backends::Backends;
 use clients::Clients;
@@ -34,6 +36,7 @@ use retries::Retries;
 use shutdown::Shutdown;
 use statistics::Statistics;
 use std::collections::BTreeMap;
+use trackers::Trackers;
 
 /// State machine that routes requests to backend servers and returns replies in request order.
 ///
@@ -51,6 +54,7 @@ pub struct Relay {
     deferred: Deferred,
     /// By frontend index.
     probes: BTreeMap<u16, Probes>,
+    trackers: Trackers,
     migrations: Migrations,
     statistics: Statistics,
     shutdown: Shutdown,
@@ -69,10 +73,18 @@ impl Relay {
             retries: Retries::default(),
             deferred: Deferred::default(),
             probes: BTreeMap::new(),
+            trackers: Trackers::default(),
             migrations: Migrations::default(),
             statistics: Statistics::new(setup.statistics, setup.host),
             shutdown: Shutdown::default(),
         }
+    }
+
+    /// Sets the port whose clients begin as if they had sent READONLY; 0 for none.
+    #[must_use]
+    pub fn with_read_port(mut self, port: u16) -> Self {
+        self.frontends.set_read_port(port);
+        self
     }
 
     /// Sets whether connections to servers use TLS.

@@ -135,6 +135,8 @@ pub struct Counters {
     pub in_script: bool,
     /// The user may not read every key, so SORT rejects BY and GET patterns.
     pub denies_patterns: bool,
+    /// SCAN stops after this slot, and returns the cursor of the next one.
+    pub last_scanned_slot: Option<u16>,
     /// `import-mode`: a time that has passed is stored, instead of deleting the key.
     pub defers_expiry: bool,
     /// PFDEBUG SIMD OFF: HyperLogLog commands use the portable loops.

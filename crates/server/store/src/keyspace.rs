@@ -1,8 +1,9 @@
 //! The keyspace: databases, their hash tables, and the incremental snapshot traversal.
 
+mod slotted;
+
 use crate::evict::EvictionPool;
 pub use crate::expire::{ExpireCycle, Reclaimed};
-use crate::fenwick::Fenwick;
 use crate::functions::Functions;
 use crate::lazy_free::LazyFreeQueue;
 use crate::random::Random;
@@ -10,6 +11,7 @@ use crate::snapshot::Snapshot;
 use crate::table::{Edit, EntryRef, Hash, Hasher, Table, prefetch};
 use crate::value::Extensions;
 use crate::watch::Watched;
+use slotted::Slotted;
 use wire::bus::SlotSet;
 use wire::slot::SLOTS;
 
@@ -47,6 +49,8 @@ pub struct Keyspace {
     pub functions: Functions,
     /// What atomic slot migration stores with the data.
     pub migration: MigrationState,
+    /// The scripts of a loaded file, until the script cache takes them.
+    pub loaded_scripts: Vec<Vec<u8>>,
     hasher: Hasher,
     snapshot: Snapshot,
     walk: Vec<SnapshotTable>,
@@ -83,104 +87,13 @@ pub struct MigrationState {
 
 /// The name of the RDB AUX field with [`MigrationState::markers`].
 pub const MARKERS_FIELD: &str = "slot-markers";
+/// The AUX field of an RDB file that holds one cached script.
+pub const SCRIPT_FIELD: &str = "cached-script";
 
 /// The tables of one database.
 enum Database {
     Single(Box<Table>),
     Slotted(Slotted),
-}
-
-/// One table per slot; an empty slot costs one pointer.
-struct Slotted {
-    tables: Vec<Option<Box<Table>>>,
-    counts: SlotCounts,
-}
-
-/// Key counts per slot, updated lazily.
-///
-/// An edit only sets its slot's stale bit, which costs one store. Readers recount the stale slots
-/// first.
-struct SlotCounts {
-    tree: Fenwick,
-    /// Counts of keys with a TTL, created on first use.
-    volatile: Option<Fenwick>,
-    stale: Box<[u64; SLOTS / 64]>,
-    /// Slots that had a table when they were last counted.
-    used: Box<[u64; SLOTS / 64]>,
-    /// Slots that count as empty: see [`Keyspace::hide`].
-    hidden: SlotSet,
-}
-
-impl SlotCounts {
-    /// The first slot from this one on that may have a table, or [`SLOTS`]. Reading the tables
-    /// themselves would drive 128 KiB of other data out of the caches.
-    fn next_used(&self, from: usize) -> usize {
-        let mut mask = u64::MAX << (from % 64);
-        for word in from / 64..SLOTS / 64 {
-            let bits = (self.stale[word] | self.used[word]) & core::mem::replace(&mut mask, !0);
-            if bits != 0 {
-                return word * 64 + bits.trailing_zeros() as usize;
-            }
-        }
-        SLOTS
-    }
-}
-
-impl Slotted {
-    fn new() -> Self {
-        let mut tables = Vec::new();
-        tables.resize_with(SLOTS, || None);
-        let stale = Box::new([0; SLOTS / 64]);
-        let (tree, hidden) = (Fenwick::new(SLOTS), SlotSet::default());
-        let counts = SlotCounts { tree, volatile: None, used: stale.clone(), stale, hidden };
-        Slotted { tables, counts }
-    }
-
-    #[inline(always)]
-    fn changing(&mut self, slot: u16) -> &mut Option<Box<Table>> {
-        self.counts.stale[usize::from(slot) / 64] |= 1 << (slot % 64);
-        &mut self.tables[usize::from(slot)]
-    }
-
-    fn visible(&self, slot: usize) -> Option<&Table> {
-        self.tables[slot].as_deref().filter(|_| !self.counts.hidden.contains(slot as u16))
-    }
-
-    /// Whether the first slot of some word of `stale` that was edited holds a key.
-    fn has_edited_keys(&self) -> bool {
-        let mut words = self.counts.stale.iter().enumerate().filter(|(_, stale)| **stale != 0);
-        words.any(|(word, stale)| {
-            let table = &self.tables[word * 64 + stale.trailing_zeros() as usize];
-            table.as_ref().is_some_and(|table| !table.is_empty())
-        })
-    }
-
-    fn counts(&mut self) -> &Fenwick {
-        for (word, stale) in self.counts.stale.iter_mut().enumerate() {
-            while *stale != 0 {
-                let slot = word * 64 + stale.trailing_zeros() as usize;
-                *stale &= *stale - 1;
-                let table = self.tables[slot].as_ref();
-                let used = &mut self.counts.used[word];
-                *used = *used & !(1 << (slot % 64)) | u64::from(table.is_some()) << (slot % 64);
-                let table = table.filter(|_| !self.counts.hidden.contains(slot as u16));
-                self.counts.tree.set(slot, table.map_or(0, |table| table.len() as u64));
-                if let Some(tree) = &mut self.counts.volatile {
-                    tree.set(slot, table.map_or(0, |table| table.volatile_len() as u64));
-                }
-            }
-        }
-        &self.counts.tree
-    }
-
-    fn volatile_counts(&mut self) -> &Fenwick {
-        if self.counts.volatile.is_none() {
-            self.counts.stale.fill(u64::MAX);
-            self.counts.volatile = Some(Fenwick::new(SLOTS));
-        }
-        self.counts();
-        self.counts.volatile.get_or_insert_with(|| Fenwick::new(SLOTS))
-    }
 }
 
 /// A table that the snapshot has yet to traverse.
@@ -203,6 +116,7 @@ impl Keyspace {
             databases,
             functions: Functions::default(),
             migration: MigrationState::default(),
+            loaded_scripts: Vec::new(),
             hasher,
             snapshot: Snapshot::default(),
             walk: Vec::new(),
@@ -227,6 +141,14 @@ impl Keyspace {
     /// Returns the hasher for keys and collection elements.
     pub fn hasher(&self) -> Hasher {
         self.hasher
+    }
+
+    /// Replaces the hasher, unless there are keys. No key may be watched.
+    pub fn set_hasher(&mut self, hasher: Hasher) {
+        if self.is_empty() {
+            self.hasher = hasher;
+            (0..self.databases()).for_each(|db| self.clear(db));
+        }
     }
 
     /// How many databases there are.
@@ -529,7 +451,8 @@ impl Keyspace {
     /// Replaces the data with a sibling's, in which no slot is hidden. The old data is discarded as
     /// by [`Keyspace::clear`].
     pub fn adopt(&mut self, sibling: Keyspace) {
-        self.functions = sibling.functions;
+        assert!(self.hasher == sibling.hasher, "the hasher has changed during a load");
+        (self.functions, self.loaded_scripts) = (sibling.functions, sibling.loaded_scripts);
         self.migration.markers = sibling.migration.markers;
         for (db, database) in sibling.databases.into_iter().enumerate() {
             self.clear(db as u32);

@@ -53,6 +53,19 @@ impl Connection {
         self.reject_error(reply)
     }
 
+    /// Sends a CONFIG SET that is meant for this server alone, even if the address is a proxy port.
+    pub fn configure<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<()> {
+        match self.query(words) {
+            Err(Error::Reply(_, error))
+                if error.to_string().contains(wire::proxied::LOCAL_DIRECTIVE) =>
+            {
+                self.request(&["DEPLOYMENT", "PROXIED", "OFF"])?;
+                self.query(words).map(drop)
+            }
+            result => result.map(drop),
+        }
+    }
+
     fn reject_error(&self, reply: Value) -> Result<Value> {
         match ErrorReply::of(&reply) {
             Some(error) => Err(Error::Reply(self.endpoint.clone(), error)),

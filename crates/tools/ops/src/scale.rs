@@ -245,7 +245,7 @@ impl Scaler {
         }
         let (shards, replicas) = (wanted.shards.to_string(), wanted.replicas.to_string());
         let mut connection = self.connector.connect(node.endpoint())?;
-        connection.query(&["CONFIG", "SET", SHARDS, &shards, REPLICAS, &replicas])?;
+        connection.configure(&["CONFIG", "SET", SHARDS, &shards, REPLICAS, &replicas])?;
         match connection.query(&["CONFIG", "REWRITE"]) {
             Err(client::Error::Reply(..)) => {
                 println!("{} cannot save the numbers. Change its configuration too.", node.name());

@@ -20,8 +20,12 @@ pub(super) fn follow_port(
         return Ok(());
     }
     // The state file comes last, so that the next start completes an interrupted move.
-    let names: [fn(u16) -> String; 3] =
-        [node::restart_record_name, WitnessService::file_name, StateFile::file_name];
+    let names: [fn(u16) -> String; 4] = [
+        node::restart_record_name,
+        node::SharedSettings::file_name,
+        WitnessService::file_name,
+        StateFile::file_name,
+    ];
     for [from, to] in names.map(|name| [old, new].map(name)) {
         if exists(&from) && !exists(&to) {
             std::fs::rename(dir.join(&from), dir.join(&to))

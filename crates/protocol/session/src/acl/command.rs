@@ -63,10 +63,9 @@ impl AclState {
     ) -> FollowUp {
         let acl = &mut admission.acl;
         match (id, &args[2..]) {
-            (CommandId::AclSetuser, [name, rules @ ..]) => {
-                return set_user(acl, name, rules, reply);
+            (CommandId::AclSetuser | CommandId::AclDeluser, words) => {
+                return change_users(id, words, acl, reply);
             }
-            (CommandId::AclDeluser, names) => return delete_users(acl, names, reply),
             (CommandId::AclLoad | CommandId::AclSave, _) if acl.file.is_empty() => {
                 reply.error(NO_FILE);
             }
@@ -132,6 +131,19 @@ impl AclState {
             password += &hex(&hash(&[&self.key[..], &self.counter.to_le_bytes()].concat()));
         }
         reply.bulk(&password.as_bytes()[..digits]);
+    }
+}
+
+/// Runs ACL SETUSER or ACL DELUSER with the arguments `words`.
+pub fn change_users(
+    id: CommandId,
+    words: &[&[u8]],
+    acl: &mut Acl,
+    reply: &mut Reply<'_>,
+) -> FollowUp {
+    match (id, words) {
+        (CommandId::AclSetuser, [name, rules @ ..]) => set_user(acl, name, rules, reply),
+        _ => delete_users(acl, words, reply),
     }
 }
 

@@ -53,6 +53,28 @@ impl Acl {
         Ok(())
     }
 
+    /// The rules of a user, as an ACL file has them.
+    pub fn rules_of(&self, name: &[u8]) -> Option<Vec<u8>> {
+        Some(self.user(name)?.describe(quote_in_selector)[2..].join(&b' '))
+    }
+
+    /// Gives a user exactly these [rules](Acl::rules_of), or deletes it.
+    ///
+    /// # Errors
+    /// Why that is not possible. Nothing has changed.
+    pub fn replace_user(&mut self, name: &[u8], rules: Option<&[u8]>) -> Result<(), String> {
+        match rules {
+            Some(rules) => {
+                let rules: Vec<&[u8]> = rules.split(|byte| *byte == b' ').collect();
+                let user = User::new(name, false).and_then(|user| user.with_rules(&rules, false));
+                self.insert(user.map_err(|invalid| invalid.error.to_string())?);
+            }
+            None if name == DEFAULT_USER => return Err("it cannot be removed".into()),
+            None => drop(Arc::make_mut(&mut self.users).remove(name)),
+        }
+        Ok(())
+    }
+
     /// The contents of an ACL file with the current users.
     pub fn dump(&self) -> Vec<u8> {
         let line = |user: &Arc<User>| [user.describe(quote_in_selector).join(&b' '), b"\n".into()];

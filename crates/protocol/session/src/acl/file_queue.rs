@@ -108,6 +108,19 @@ impl FileQueue {
         };
     }
 
+    /// Whether [`FileQueue::advance`] has something to do.
+    #[inline]
+    pub fn is_due(&self) -> bool {
+        self.jobs.front().is_some_and(|job| matches!(job.stage, Stage::Queued | Stage::Done(_)))
+    }
+
+    /// Whether the next [`FileQueue::advance`] completes an operation that has written the file.
+    pub fn has_saved(&self) -> bool {
+        let is_saved =
+            |job: &Job| job.request == FileRequest::Save && matches!(job.stage, Stage::Done(Ok(_)));
+        self.jobs.front().is_some_and(is_saved)
+    }
+
     /// Completes a finished operation and starts the next. Returns whether the users were
     /// replaced; the caller then [updates the sessions](Acl::update_sessions).
     pub fn advance(&mut self, acl: &mut Acl, sessions: &mut Sessions, out: &mut Out) -> bool {

@@ -120,6 +120,11 @@ impl User {
             .with_only_password(password)
     }
 
+    /// A user that has all permissions, and as which no client can authenticate.
+    pub(crate) fn unchecked(name: &[u8]) -> Self {
+        User::disabled(name, Selector::unrestricted())
+    }
+
     /// A copy with the same credentials and all permissions.
     pub(super) fn unrestricted(&self) -> Self {
         User { selectors: vec![Selector::unrestricted()], ..self.clone() }
@@ -275,7 +280,7 @@ pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn parse_hash(digits: &[u8]) -> Result<Hash, RuleError> {
+pub(super) fn parse_hash(digits: &[u8]) -> Result<Hash, RuleError> {
     let value = |digit: u8| b"0123456789abcdef".iter().position(|known| *known == digit);
     let byte = |pair: &[u8]| Some((value(pair[0])? << 4 | value(*pair.get(1)?)?) as u8);
     let bytes: Option<Vec<u8>> = digits.chunks(2).map(byte).collect();

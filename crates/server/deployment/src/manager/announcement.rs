@@ -53,19 +53,25 @@ pub struct Announcement {
     pub(super) ready: String,
     /// The primary is about to be replaced, so proxy ports should hold their requests.
     pub is_leaving: bool,
+    /// Until this [`Report::clock`] of the recipient, no revocation that the manager lacks can be
+    /// confirmed.
+    pub(super) trusted_until: u64,
 }
 
 impl Announcement {
     /// Parses the arguments.
     pub fn parse(words: &[&[u8]]) -> Option<Self> {
-        let words = words.iter().take(5).map(|word| str::from_utf8(word).ok());
+        let words = words.iter().take(6).map(|word| str::from_utf8(word).ok());
         let words: Vec<&str> = words.collect::<Option<_>>()?;
-        let [report, state, text, ready, is_leaving] = words[..] else { return None };
+        let [report, state, text, ready, is_leaving, ref rest @ ..] = words[..] else {
+            return None;
+        };
         Some(Announcement {
             report: Report::parse(report)?,
             status: Status::new(State::parse(state)?, text),
             ready: ready.into(),
             is_leaving: is_leaving == "1",
+            trusted_until: rest.first().and_then(|clock| clock.parse().ok()).unwrap_or(0),
         })
     }
 
@@ -75,8 +81,10 @@ impl Announcement {
         status: &Status,
         ready: &str,
         is_leaving: bool,
-    ) -> [String; 5] {
-        let is_leaving = u8::from(is_leaving).to_string();
-        [own.to_string(), status.state.name().into(), status.text.clone(), ready.into(), is_leaving]
+        trusted_until: u64,
+    ) -> [String; 6] {
+        let (is_leaving, state) = (u8::from(is_leaving).to_string(), status.state.name().into());
+        let (text, trusted_until) = (status.text.clone(), trusted_until.to_string());
+        [own.to_string(), state, text, ready.into(), is_leaving, trusted_until]
     }
 }

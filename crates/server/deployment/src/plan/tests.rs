@@ -346,6 +346,9 @@ fn removal_case(rule: Rule) -> (World, &'static str) {
             let cluster = World::formed(6, 2, 2).with_all(|report| report.shape.replicas = 1);
             (cluster.with(1, leave).with(2, leave), "Removing the surplus replica h2:1")
         }
+        Rule::ReserveFirst | Rule::SavedByMajority | Rule::OutlastTrust => {
+            unreachable!("the tests of the settings remove {rule:?}")
+        }
     }
 }
 

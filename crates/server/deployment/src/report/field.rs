@@ -1,6 +1,7 @@
 //! The text form of each type that a report has.
 
 use crate::declaration::Shape;
+use crate::settings::{Login, Stamp, escape, unescape};
 use lossless::{Address, DeploymentId, ShardId, Sickness, WitnessId, WitnessRef};
 use planner::Slots;
 
@@ -37,6 +38,7 @@ fields! {
     DeploymentId: DeploymentId::parse,
     ShardId: ShardId::parse,
     Sickness: Sickness::parse,
+    Stamp: Stamp::parse,
     WitnessId: WitnessId::parse,
     WitnessRef: WitnessRef::parse,
 }
@@ -84,5 +86,16 @@ impl Field for Shape {
             shards: shards.into(),
             replicas: replicas.into(),
         })
+    }
+}
+
+impl Field for Login {
+    fn show(&self) -> String {
+        format!("{},{}", escape(&self.user), self.password_hash)
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (user, hash) = text.split_once(',')?;
+        Some(Login { user: unescape(user)?, password_hash: hash.into() })
     }
 }

@@ -32,6 +32,7 @@ fn is_secret(id: CommandId, index: usize, args: &[&[u8]]) -> bool {
         |back: usize| index >= 2 + back && args[index - back].eq_ignore_ascii_case(b"auth");
     match id {
         CommandId::Auth => index > 0,
+        CommandId::DeploymentMerge | CommandId::DeploymentReport => index > 1,
         CommandId::AclSetuser | CommandId::AclGetuser | CommandId::AclDeluser => index > 1,
         CommandId::Hello => follows_auth(1) || follows_auth(2),
         CommandId::Migrate => crate::migrate::is_secret(index, args),

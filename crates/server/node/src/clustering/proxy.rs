@@ -4,21 +4,29 @@
 
 use super::topology_replies;
 use crate::config::Config;
+use crate::shared_settings::is_own_user;
 use cluster::Topology;
 use cluster::topology::{ClientLink, NodeView};
-use connector::{SlotMap, Target};
+use connector::{DeploymentMap, ShardRoute, SlotMap, Target};
 use machine::{Address, Out};
+use session::acl::DEFAULT_USER;
 use wire::reply::{Protocol, Reply};
 
 pub(crate) struct ProxyFeed {
     address: Address,
     /// The slot map that was sent last.
     sent: Option<SlotMap>,
+    shares_settings: bool,
 }
 
 impl ProxyFeed {
     pub(super) fn new(address: Address) -> Self {
-        ProxyFeed { address, sent: None }
+        ProxyFeed { address, sent: None, shares_settings: false }
+    }
+
+    /// Records whether the nodes share their settings. Returns whether that has changed.
+    pub(super) fn set_shares_settings(&mut self, is_shared: bool) -> bool {
+        std::mem::replace(&mut self.shares_settings, is_shared) != is_shared
     }
 
     pub(crate) fn send_settings(&self, config: &Config, out: &mut Out) {
@@ -38,21 +46,51 @@ impl ProxyFeed {
             link,
             &mut Reply::new(&mut reply, Protocol::Resp2),
         );
-        let own = Target {
-            host: topology_replies::endpoint(&me.at, prefer, link).into(),
-            port: me.at.client_port(tls),
+        let target = |node: &NodeView| Target {
+            host: topology_replies::endpoint(&node.at, prefer, link).into(),
+            port: node.at.client_port(tls),
         };
-        let is_own = |node: &&NodeView| {
-            node.at.client_port(tls) == own.port
-                && topology_replies::endpoint(&node.at, prefer, link) == own.host
-        };
-        let is_unique = topology.nodes.iter().filter(is_own).count() == 1;
-        let map = SlotMap { reply, own: is_unique.then_some(own), ip: me.at.ip.parse().ok() };
+        let own = target(me);
+        let is_unique = topology.nodes.iter().filter(|node| target(node) == own).count() == 1;
+        let deployment = self.shares_settings.then(|| DeploymentMap {
+            shards: shard_routes(topology, target),
+            forwards_passwords: !is_own_user(config, DEFAULT_USER),
+        });
+        let map =
+            SlotMap { reply, own: is_unique.then_some(own), ip: me.at.ip.parse().ok(), deployment };
         if self.sent.as_ref() != Some(&map) {
             self.sent = Some(map.clone());
             out.send_message(self.address, Box::new(map));
         }
     }
+}
+
+/// The primaries, each with its replicas: this node first, then by host, then by zone.
+fn shard_routes(topology: &Topology, target: impl Fn(&NodeView) -> Target) -> Vec<ShardRoute> {
+    let me = topology.me();
+    let is_failing = |node: &NodeView| node.pfail || node.fail || node.no_address;
+    let route = |primary: &NodeView| {
+        let replicas = topology.nodes.iter().filter(|node| node.primary == Some(primary.id));
+        let mut replicas: Vec<&NodeView> = replicas.filter(|node| !is_failing(node)).collect();
+        // Nodes that are equally far from the replicas choose different ones.
+        replicas.sort_by_key(|node| {
+            (
+                !node.myself,
+                node.at.ip != me.at.ip,
+                node.at.zone != me.at.zone,
+                node.id < me.id,
+                node.id,
+            )
+        });
+        let replicas = replicas.into_iter().map(&target).collect();
+        ShardRoute { primary: target(primary), is_failing: is_failing(primary), replicas }
+    };
+    topology
+        .nodes
+        .iter()
+        .filter(|node| node.primary.is_none() && !node.handshake)
+        .map(route)
+        .collect()
 }
 
 #[cfg(test)]

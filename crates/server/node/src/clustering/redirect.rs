@@ -183,7 +183,7 @@ impl ClusterState {
 
     /// Whether a slot is migrating or importing.
     #[inline]
-    fn is_open(&self, slot: u16) -> bool {
+    pub(crate) fn is_open(&self, slot: u16) -> bool {
         self.moving()
             .is_some_and(|moving| moving.to.contains_key(&slot) || moving.from.contains_key(&slot))
             || self.noted_targets.contains_key(&slot)

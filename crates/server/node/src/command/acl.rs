@@ -2,7 +2,7 @@
 
 use crate::node::Node;
 use crate::request::RequestContext;
-use machine::Out;
+use machine::{ConnId, Now, Out};
 use session::acl::{FileRequest, FollowUp};
 use session::{Awaited, Session};
 use wire::command::CommandId;
@@ -43,21 +43,49 @@ impl Node {
     /// Continues ACL LOAD and ACL SAVE. Not called while a script has yielded, whose permissions
     /// must not change halfway.
     #[inline]
-    pub(crate) fn advance_acl_file(&mut self, out: &mut Out) {
-        if !self.acl.files.is_empty()
-            && self.acl.files.advance(&mut self.config.admission.acl, &mut self.sessions, out)
-        {
+    pub(crate) fn advance_acl_file(&mut self, now: Now, out: &mut Out) {
+        if self.acl.files.is_due() {
+            self.run_acl_file(now, out);
+        }
+    }
+
+    /// The file has the users without the deployment's settings, which then apply again.
+    #[cold]
+    fn run_acl_file(&mut self, now: Now, out: &mut Out) {
+        let mut acl = self.shared.for_files(self.config.clone()).admission.acl;
+        let is_saved = self.acl.files.has_saved();
+        let is_loaded = self.acl.files.advance(&mut acl, &mut self.sessions, out);
+        if is_saved || is_loaded {
+            self.shared.on_acl_file(&acl, is_loaded);
+        }
+        if is_loaded {
+            self.config.admission.acl = acl;
+            self.apply_settings(now, out);
             self.apply_users(None, out);
         }
     }
 
+    /// Closes the connection of a client whose user has changed.
+    pub(crate) fn disconnect_user(&mut self, conn: ConnId, out: &mut Out) {
+        // A client that has made the change gets its reply first.
+        if let Some(session) =
+            self.sessions.get_mut(conn).filter(|_| self.changes.has_written(conn))
+        {
+            session.closing = true;
+            return;
+        }
+        // Its waiting request must not run before the connection has closed.
+        self.pause.forget(conn);
+        self.blocking.forget(conn);
+        self.changes.forget(conn);
+        self.verification.forget(conn);
+        self.sessions.disconnect(conn, out);
+    }
+
     /// Applies changed users to all clients, including the calling one, and to the proxy port.
-    fn apply_users(&mut self, own: Option<&mut Session>, out: &mut Out) {
+    pub(crate) fn apply_users(&mut self, own: Option<&mut Session>, out: &mut Out) {
         for conn in self.config.admission.acl.update_sessions(&mut self.sessions, own) {
-            // Its waiting request must not run before the connection has closed.
-            self.pause.forget(conn);
-            self.blocking.forget(conn);
-            self.sessions.disconnect(conn, out);
+            self.disconnect_user(conn, out);
         }
         if let Some(clustering) = &self.clustering {
             clustering.send_proxy_settings(&self.config, out);

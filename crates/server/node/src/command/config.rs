@@ -5,14 +5,11 @@ use crate::listeners::{rebind_error, rebound_directive};
 use crate::node::Node;
 use crate::persistence::DirCheckResult;
 use crate::request::{LOADING, RequestContext};
+use crate::shared_settings::FIXED_WHILE_LOADING;
 use machine::{AnyMessage, ConnId, FileError, FileOutput, Level, Now, Out, Ticket};
 use session::{Awaited, Session};
 use std::path::{Path, PathBuf};
 use wire::reply::Reply;
-
-/// The directives that cannot change while loading.
-const FIXED_WHILE_LOADING: [&str; 5] =
-    ["appendonly", "dir", "lossless", "lossless-witnesses", "repl-diskless-load"];
 
 const FAILED: &str = "ERR CONFIG SET failed (possibly related to argument";
 /// The prefix of the error for `dir`. The cause is appended.
@@ -30,40 +27,10 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
-        if !words.len().is_multiple_of(2) {
-            return reply.error("ERR syntax error");
-        }
-        let loading = self.may_replace_dataset();
-        let mut config = self.config.clone();
-        let mut changes = Vec::new();
-        for (index, pair) in words.chunks_exact(2).enumerate() {
-            let name = String::from_utf8_lossy(pair[0]);
-            let Some(directive) = find(&name) else {
-                return reply.error(&format!(
-                    "ERR Unknown option or number of arguments for CONFIG SET - '{name}'"
-                ));
-            };
-            let mut before = words.chunks_exact(2).take(index);
-            let fixed = directive.access == Access::Fixed
-                || self.clustering.is_some() && directive.name == "bind";
-            let result = if fixed {
-                Err(String::from("can't set immutable config"))
-            } else if let Err(denied) = self.config.admission.check_directive(pair[0], session) {
-                return reply.error(&denied);
-            } else if loading && FIXED_WHILE_LOADING.contains(&directive.name) {
-                return reply.error(LOADING);
-            } else if before.any(|other| is_same(other[0], directive)) {
-                Err(String::from("duplicate parameter"))
-            } else {
-                changes.push((directive, pair[1].into()));
-                config.set(directive, &[pair[1]]).and_then(|()| self.check_open_files(&config))
-            };
-            if let Err(why) = result {
-                return reply.error(&format!(
-                    "ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"
-                ));
-            }
-        }
+        let (mut config, changes) = match self.parse_config_set(words, session) {
+            Ok(parsed) => parsed,
+            Err(error) => return reply.error(&error),
+        };
         let checked = self.check_declaration(&mut config, &changes);
         if let Err(why) = crate::config::cluster::check_ports(&config).and(checked) {
             let name = changes[0].0.name;
@@ -76,6 +43,52 @@ impl Node {
         if let Err(why) = self.set_lossless(config, &changes, session, cx) {
             Reply::new(cx.buffer, session.protocol).error(&format!("{FAILED} '{name}') - {why}"));
         }
+    }
+
+    /// Validates each directive of CONFIG SET, and returns the configuration with all of them.
+    ///
+    /// # Errors
+    /// The error reply.
+    pub(super) fn parse_config_set(
+        &self,
+        words: &[&[u8]],
+        session: &Session,
+    ) -> Result<(Config, Vec<Change>), String> {
+        if !words.len().is_multiple_of(2) {
+            return Err("ERR syntax error".into());
+        }
+        let loading = self.may_replace_dataset();
+        let mut config = self.config.clone();
+        let mut changes = Vec::new();
+        for (index, pair) in words.chunks_exact(2).enumerate() {
+            let name = String::from_utf8_lossy(pair[0]);
+            let Some(directive) = find(&name) else {
+                return Err(format!(
+                    "ERR Unknown option or number of arguments for CONFIG SET - '{name}'"
+                ));
+            };
+            let mut before = words.chunks_exact(2).take(index);
+            let fixed = directive.access == Access::Fixed
+                || self.clustering.is_some() && directive.name == "bind";
+            let result = if fixed {
+                Err(String::from("can't set immutable config"))
+            } else if let Err(denied) = self.config.admission.check_directive(pair[0], session) {
+                return Err(denied);
+            } else if loading && FIXED_WHILE_LOADING.contains(&directive.name) {
+                return Err(LOADING.into());
+            } else if before.any(|other| is_same(other[0], directive)) {
+                Err(String::from("duplicate parameter"))
+            } else {
+                changes.push((directive, pair[1].into()));
+                config.set(directive, &[pair[1]]).and_then(|()| self.check_open_files(&config))
+            };
+            if let Err(why) = result {
+                return Err(format!(
+                    "ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"
+                ));
+            }
+        }
+        Ok((config, changes))
     }
 
     /// Applies validated changes, or starts the first step that they must wait for.

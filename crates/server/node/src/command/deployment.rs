@@ -149,6 +149,11 @@ impl Node {
                     format_args!("Joined the deployment '{name}' ({deployment})"),
                 );
                 self.lossless.set_membership(Some(membership));
+                self.shared.change(deployment::Settings::forget_versions);
+                self.verification.set_trusted(false);
+                if is_founder {
+                    self.begin_settings();
+                }
             }
         }
         self.change_mode(ModeChange::Join { is_founder });

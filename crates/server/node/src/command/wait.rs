@@ -37,7 +37,7 @@ impl Node {
             Err(why) => return reply.error(why),
         };
         let replicas = usize::try_from(replicas).unwrap_or(0);
-        let goal = WaitTarget { offset: session.written.offset, replicas, disk: None };
+        let goal = WaitTarget { offset: self.awaited_offset(session), replicas, disk: None };
         self.wait_for(goal, timeout, session, cx);
     }
 
@@ -73,8 +73,18 @@ impl Node {
         if local && !self.config.aof.on {
             return reply.error(WAITAOF_WITHOUT_AOF);
         }
-        let goal = WaitTarget { offset: session.written.offset, replicas, disk: Some(local) };
+        let goal = WaitTarget { offset: self.awaited_offset(session), replicas, disk: Some(local) };
         self.wait_for(goal, timeout, session, cx);
+    }
+
+    /// The offset that covers a client's writes. Those of a proxy's client have come over other
+    /// connections, so any write so far may be one of them.
+    fn awaited_offset(&self, session: &Session) -> Option<u64> {
+        if session.modes.is_relayed {
+            Some(self.stream.end_of_data())
+        } else {
+            session.written.offset
+        }
     }
 
     fn wait_for(

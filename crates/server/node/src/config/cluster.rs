@@ -56,6 +56,8 @@ pub struct Ports {
     pub bus: u16,
     /// `cluster-proxy-port`, which also serves a replica set; 0 disables it.
     pub proxy: u16,
+    /// `proxy-read-port`; 0 disables it.
+    pub proxy_read: u16,
 }
 
 /// The address and names that this node announces to peers and clients.
@@ -130,6 +132,14 @@ pub fn bus_port(config: &Config) -> Option<u16> {
 /// # Errors
 /// The directive to change.
 pub fn check_ports(config: &Config) -> Result<(), &'static str> {
+    let Ports { proxy, proxy_read, .. } = config.cluster.ports;
+    if proxy_read != 0
+        && (proxy == 0 || [proxy, config.port, config.tls.port].contains(&proxy_read))
+    {
+        return Err(
+            "'proxy-read-port' requires a 'proxy-port', and must differ from the other ports",
+        );
+    }
     match (config.cluster.enabled, config.tls.cluster) {
         (true, true) if config.tls.port == 0 => Err("'tls-cluster yes' requires a 'tls-port'"),
         (true, false) if config.port == 0 && config.tls.port > 0 => {

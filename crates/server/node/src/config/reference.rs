@@ -6,7 +6,7 @@ const INTRODUCTION: &str = include_str!("reference_introduction.txt");
 /// One line per supported directive: `name | unit or syntax | description`.
 const DESCRIPTIONS: &str = include_str!("descriptions.txt");
 /// The directives that neither Redis nor Valkey has.
-const HOLDFAST_ONLY: [&str; 21] = [
+const HOLDFAST_ONLY: [&str; 22] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
@@ -25,6 +25,7 @@ const HOLDFAST_ONLY: [&str; 21] = [
     "lossless-witness-user",
     "lossless-witnesses",
     "metrics-port",
+    "proxy-read-port",
     "rdb-format",
     "replica-accept-empty-primary",
     "standby",

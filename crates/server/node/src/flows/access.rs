@@ -57,6 +57,14 @@ impl Node {
         self.requirement() != Requirement::Nothing
     }
 
+    /// Whether this is a replica that has every acknowledged write, as far as it can know.
+    pub(crate) fn is_in_sync_replica(&self, now: machine::Instant) -> bool {
+        self.role.is_replica()
+            && self.primary_link.is_up()
+            && self.lossless.is_in_sync()
+            && self.lossless.protocol().has_witness_majority(now)
+    }
+
     /// Whether this server has stopped for good.
     #[inline]
     pub(crate) fn is_superseded(&self) -> bool {

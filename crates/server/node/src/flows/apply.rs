@@ -108,6 +108,7 @@ impl Node {
                 self.stream.note_rename(args);
                 LosslessMode::apply_term(args, &mut self.stream);
                 self.apply_markers(args, now, out);
+                self.apply_script_note(args);
                 if let Some(clustering) = &mut self.clustering {
                     clustering.apply_replicated_note(args, out);
                 }

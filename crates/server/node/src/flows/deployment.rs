@@ -2,6 +2,7 @@
 
 mod replica_set;
 mod report;
+mod settings;
 
 use crate::clustering::ClusterState;
 use crate::config::{Change, Config};
@@ -27,12 +28,12 @@ impl Node {
     pub(crate) fn awaits_place(&self) -> bool {
         self.lossless.mode().is_declared()
             && !self.serves_until_adopted()
-            && !self.manager.is_confirmed()
+            && !(self.manager.is_confirmed() && self.manager.has_been_verified())
     }
 
     /// Whether clients may be routed to this server's data before it has joined. They may not if
     /// there are several primaries with data, because the manager adopts only one.
-    fn serves_until_adopted(&self) -> bool {
+    pub(crate) fn serves_until_adopted(&self) -> bool {
         if !self.lossless.mode().awaits_adoption() || self.requirement() == Requirement::Placement {
             return false;
         }
@@ -89,6 +90,7 @@ impl Node {
         if !self.config.is_declared() {
             self.lossless.change_mode(ModeChange::Undeclare);
             self.manager.stop(out);
+            self.abandon_changes(out);
             self.disconnect_proxy_clients(out);
             return self.proxy_route.close(out);
         }
@@ -123,6 +125,9 @@ impl Node {
         if self.is_member() {
             self.lossless.set_membership(None);
             self.manager.leave();
+            self.shared.change(deployment::Settings::forget_versions);
+            // No other server can vouch for its users any more.
+            self.verification.set_trusted(true);
         }
         self.lossless.forget();
         self.change_mode(ModeChange::Forget { is_spare });
@@ -233,33 +238,61 @@ impl Node {
     #[inline]
     pub(crate) fn advance_deployment(&mut self, now: Now, out: &mut Out) {
         if self.lossless.mode().is_declared() {
-            if self.manager.deadline() <= now.mono {
+            let is_late = self.changes.deadline().is_some_and(|deadline| deadline <= now.mono);
+            if self.manager.deadline() <= now.mono || is_late {
                 self.run_manager(now, out);
             }
             self.advance_handover(now, out);
         }
+        self.run_verified(now, out);
     }
 
     #[cold]
     fn run_manager(&mut self, now: Now, out: &mut Out) {
         self.witness.prepare(now.mono, out);
+        for settings in self.manager.take_settings() {
+            self.merge_settings(settings);
+        }
+        self.apply_settings(now, out);
+        self.follow_hash_seed();
         let (own, cluster) = (self.own_report(now), self.cluster_nodes());
         let others = self.member_addresses(&cluster, now.mono);
         let is_isolated = self.is_isolated(now.mono);
-        let situation = Situation { own: &own, cluster: &cluster, others: &others, is_isolated };
+        let is_urgent = self.changes.needs_reports() || self.verification.deadline().is_some();
+        let settings = self.shared.get();
+        let situation = Situation {
+            own: &own,
+            cluster: &cluster,
+            others: &others,
+            is_isolated,
+            settings,
+            is_urgent,
+        };
         if let Some(step) = self.manager.advance(situation, now.mono, out) {
             out.log(Level::Notice, format_args!("Deployment '{}': {step}", own.name));
             self.event_log.record(Entry::new("deployment-step", now).with("step", step));
             self.save_history(now, out);
         }
+        self.begin_settings_after_upgrade(&own, &cluster, now);
+        self.advance_changes(&own, &cluster, now, out);
+        self.verify_sessions(now);
         self.update_placement(&own);
         self.check_generation(&own, now, out);
         if self.clustering.is_some() {
             self.introduce_members(&own, out);
+            self.update_proxy_deployment(now, out);
         } else {
             self.advance_replica_set(now, out);
         }
         self.update_gates();
+    }
+
+    /// Tells a cluster's proxy whether the nodes share their settings.
+    fn update_proxy_deployment(&mut self, now: Now, out: &mut Out) {
+        let is_shared = self.shares_settings(now);
+        if let Some(clustering) = &mut self.clustering {
+            clustering.set_shares_settings(is_shared, &self.config, out);
+        }
     }
 
     /// The addresses of the members that the record, the cluster and the manager name.

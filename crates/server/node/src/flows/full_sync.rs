@@ -44,6 +44,7 @@ impl Node {
             "on-empty-db" => self.data.keyspace.is_empty(),
             _ => false,
         };
+        self.follow_hash_seed();
         let settings = self.load_settings();
         let incoming = if aside {
             out.log(Level::Notice, format_args!("MASTER <-> REPLICA sync: Loading DB in memory"));
@@ -100,6 +101,10 @@ impl Node {
         self.replica_links.drop_all(out);
         self.stream.mark_unsynced();
         self.stream.set_term(None);
+        if self.is_member() {
+            // The snapshot has the primary's scripts.
+            self.scripting.flush();
+        }
         self.sessions.iter_mut().for_each(|session| session.written.discard());
     }
 
@@ -247,6 +252,7 @@ impl Node {
             }
             Some(NewDataset::File(path)) => {
                 self.data.clear(&proof);
+                self.follow_hash_seed();
                 self.notify_dataset_replaced();
                 out.log(
                     Level::Notice,
@@ -267,6 +273,7 @@ impl Node {
         self.data.effects.record(false);
         self.primary_link.loaded(offer.offset, now.mono, out);
         out.log(Level::Notice, format_args!("MASTER <-> REPLICA sync: Finished with success"));
+        self.cache_loaded_scripts();
         self.on_synced(out);
         self.restart_aof(out);
     }
@@ -355,6 +362,7 @@ impl Node {
         ];
         aux.extend(SavedReplInfo::fields(&self.stream, self.role.is_replicating()));
         aux.extend(self.markers_field());
+        aux.extend(self.script_fields());
         aux.push(("aof-base", "0".to_string()));
         aux
     }

@@ -26,6 +26,7 @@ impl Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
             acl, certificates, lossless, held, witness, slot_import, slot_pause, replays,
+            changes, verification,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
@@ -34,7 +35,7 @@ impl Node {
             current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
             failover: _, recovery: _, rescue: _, command_logs: _,
             slot_stats: _, event_log: _, slot_jobs: _, slot_markers: _, slot_export: _,
-            slot_claims: _, role: _, manager: _, member: _, proxy_route: _,
+            slot_claims: _, role: _, manager: _, member: _, proxy_route: _, shared: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -58,6 +59,8 @@ impl Node {
         listings.forget(conn);
         monitors.forget(conn);
         replays.forget(conn);
+        changes.forget(conn);
+        verification.forget(conn);
         files.forget(conn);
         shutdown.forget(conn);
         rewriting.forget(conn);
@@ -83,7 +86,7 @@ impl Node {
         let Node {
             config, primary_link, waits, snapshot, files, recovery, pause, scripting, migrations,
             blocking, failover, shutdown, switches, next_cron, lossless, manager, member: _,
-            proxy_route,
+            proxy_route, changes, verification,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
             statistics: _, certificates: _, event_log: _, held: _, slot_export: _, slot_import: _,
@@ -94,6 +97,7 @@ impl Node {
             listings: _, monitors: _, subscriptions: _, tracking: _, current_client: _,
             rewriting: _, oom: _, file_ids: _, rescue: _, slot_stats: _,
             acl: _, witness: _, slot_jobs: _, slot_markers: _, role: _, replays: _,
+            shared: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         let deadlines = [
@@ -117,6 +121,8 @@ impl Node {
                 .then(|| manager.deadline())
                 .filter(|_| scripting.paused().is_none()),
             proxy_route.deadline().filter(|_| scripting.paused().is_none()),
+            changes.deadline().filter(|_| scripting.paused().is_none()),
+            verification.deadline().filter(|_| scripting.paused().is_none()),
             runs_cron.then_some(*next_cron),
         ];
         deadlines.into_iter().flatten().min()

@@ -112,6 +112,7 @@ impl Node {
             LoadStep::Complete(counts) => {
                 self.propagate_expired(&mut loading, now, out);
                 self.files.note_loaded(counts);
+                self.cache_loaded_scripts();
                 if loading.source() == LoadSource::FullSync {
                     return self.sync_loaded(now, out);
                 }

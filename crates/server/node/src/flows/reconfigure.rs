@@ -183,9 +183,12 @@ impl Node {
         out: &mut Out,
     ) {
         let mut rewriting = std::mem::take(&mut self.rewriting);
-        let answer = rewriting.step(ticket, result, || self.settings(), out);
+        let answer = rewriting.step(ticket, result, || self.shared.for_files(self.settings()), out);
         self.rewriting = rewriting;
         let Some((conns, reply)) = answer else { return };
+        if reply.starts_with('+') {
+            self.shared.on_rewritten(self.shared.for_files(self.settings()));
+        }
         for conn in conns {
             self.sessions.reply_deferred(conn, Awaited::Rewrite, reply.as_bytes(), out);
         }

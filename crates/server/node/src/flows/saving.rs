@@ -90,6 +90,7 @@ impl Node {
         ];
         aux.extend(origin);
         aux.extend(self.markers_field());
+        aux.extend(self.script_fields());
         aux.push(("aof-base", u8::from(base).to_string()));
         let format = Format { extensions, vendor: self.config.memory.thresholds.rdb.vendor };
         SnapshotFormat::rdb(
@@ -113,7 +114,7 @@ impl Node {
         }
         let time = self.config.aof.timestamps.then(|| format!("#TS:{}\r\n", now.wall.secs()));
         let last = offset_annotation::base_trailer(&self.stream, self.role.is_replicating());
-        let first = time.unwrap_or_default() + &self.marker_commands();
+        let first = time.unwrap_or_default() + &self.marker_commands() + &self.script_commands();
         SnapshotFormat::commands(&first, last, &self.data.keyspace.functions)
     }
 

@@ -14,10 +14,8 @@ impl Node {
         out: &mut Out,
     ) {
         // The route has changed while the proxy was passing it on.
-        if self.config.is_replica_set()
-            && self.is_proxy_client(peer)
-            && !self.proxy_route.is_local()
-        {
+        let is_proxied = self.config.is_replica_set() && self.is_proxy_client(peer);
+        if is_proxied && !self.proxy_route.is_local() {
             return out.close(conn);
         }
         let admission = &self.config.admission;
@@ -26,11 +24,14 @@ impl Node {
         } else {
             self.statistics.rejected_connections += 1;
         }
-        if let Some(session) = self.sessions.get_mut(conn) {
+        if let Some(mut session) = self.sessions.take(conn) {
+            session.modes.is_proxied = is_proxied;
+            self.note_login(&mut session, now);
             // A client of the Unix socket needs ports that the other nodes have.
             session.modes.tls = self.listeners.uses_tls(listener)
                 || self.config.port == 0 && self.config.tls.port > 0
                 || listener == Token::IN_PROCESS && self.config.proxy_transport().connects_with_tls;
+            self.sessions.put_back(session);
         }
     }
 }

@@ -4,7 +4,7 @@ use super::admit::CommandRejection;
 use crate::clients::{client_stats, kind};
 use crate::node::Node;
 use machine::{Now, Out};
-use session::acl::{Context, Databases, Denial, Violation};
+use session::acl::{Context, Databases, Denial, Reason, Violation};
 use session::{Session, gate};
 use wire::command::Command;
 
@@ -59,6 +59,10 @@ impl Node {
         now: Now,
         out: &Out,
     ) -> Result<(), Denial> {
+        // The transaction has authenticated as another user.
+        if self.doubts(session, now) && self.refuses_unverified(spec, args) {
+            return Err(Denial { reason: Reason::Command, index: 0 });
+        }
         if !session.is_restricted() {
             return Ok(());
         }

@@ -346,6 +346,11 @@ impl Node {
         if let Some(why) = self.busy(spec) {
             return self.refuse(session, call, &CommandRejection::Error(why.into()), cx);
         }
+        if self.active_gates & gate::DEPLOYMENT != 0
+            && self.hold_for_deployment(spec, session, call, cx)
+        {
+            return;
+        }
         if self.slot_pause.is_on() && self.hold_for_slot(spec, session, call, cx) {
             return;
         }
@@ -358,6 +363,11 @@ impl Node {
         let demands = self.specs[spec.id as usize].demands;
         if session.closed_gates & demands & gate::QUEUED != 0 {
             self.enqueue(spec, session, call, cx);
+        } else if let Some(cursor) = self.slot_cursor(spec, call.request.args) {
+            match self.last_scanned_slot(cursor, session) {
+                Ok(last) => self.scan_slots((spec, cursor, last), session, call, cx),
+                Err(refused) => return self.refuse(session, call, &refused, cx),
+            }
         } else {
             self.run_observed(spec, session, call, cx);
         }
@@ -628,6 +638,12 @@ impl Node {
             self.subscriptions.forget(session);
             self.tracking.end(session);
             self.update_gates();
+        }
+        let may_log_in = id == CommandId::Hello && args.len() > 4;
+        if handled == Handled::Yes
+            && (may_log_in || matches!(id, CommandId::Auth | CommandId::Reset))
+        {
+            self.note_login(session, cx.now);
         }
         if session.protocol != previous_protocol {
             self.subscriptions.update_protocol(session);

@@ -42,6 +42,8 @@ struct ParsedRequest {
 pub(crate) struct ParsedInput<'p> {
     requests: &'p [ParsedRequest],
     args: &'p [Span],
+    /// The keyspace has got another hasher since the parser was created.
+    has_stale_hashes: bool,
 }
 
 impl Parser for RequestParser {
@@ -75,15 +77,18 @@ impl Parser for RequestParser {
 
 impl RequestParser {
     #[inline]
-    fn input(&self, index: usize) -> ParsedInput<'_> {
-        ParsedInput { requests: &self.requests[self.inputs[index].clone()], args: &self.args }
+    fn input(&self, index: usize, hasher: Hasher) -> ParsedInput<'_> {
+        let requests = &self.requests[self.inputs[index].clone()];
+        ParsedInput { requests, args: &self.args, has_stale_hashes: hasher != self.hasher }
     }
 }
 
 impl<'p> ParsedInput<'p> {
     #[inline]
-    pub(crate) fn of(Parsed { parser, index }: Parsed<'p>) -> Self {
-        parser.downcast::<RequestParser>().map_or_else(Self::default, |parser| parser.input(index))
+    pub(crate) fn of(Parsed { parser, index }: Parsed<'p>, hasher: Hasher) -> Self {
+        parser
+            .downcast::<RequestParser>()
+            .map_or_else(Self::default, |parser| parser.input(index, hasher))
     }
 
     #[inline]
@@ -129,7 +134,7 @@ impl Node {
             let at = batch.len();
             batch.push_found(bytes, request.raw, &parsed.args[request.args.range()]);
             ahead[at] = match request.spec {
-                Some(spec) if request.hash == Hash::default() => {
+                Some(spec) if request.hash == Hash::default() || parsed.has_stale_hashes => {
                     self.look_ahead_as(spec, db, batch.args(at))
                 }
                 None => Lookahead::default(),
@@ -153,7 +158,7 @@ impl Node {
         };
         let mut slow = 0;
         for (index, (conn, bytes)) in inputs.iter().enumerate() {
-            let mut parsed = parser.input(index);
+            let mut parsed = parser.input(index, self.data.keyspace.hasher());
             let is_complete = parsed
                 .requests
                 .last()

@@ -133,9 +133,12 @@ impl Node {
     fn may_write(&self, spec: &Command, args: &[&[u8]]) -> bool {
         let may = spec.flags.has(flag::WRITE) || spec.flags.has(flag::MAY_REPLICATE);
         may && !self.scripting.flags(spec.id, args).is_some_and(|flags| flags.no_writes)
+            || self.is_member()
+                && self.role.is_primary()
+                && self.scripting.needs_note(spec.id, args)
     }
 
-    fn keep(
+    pub(super) fn keep(
         &self,
         spec: &'static Command,
         session: &mut Session,

@@ -60,7 +60,7 @@ impl Node {
         args: &[&[u8]],
         by_name: bool,
         read_only: bool,
-        session: &Session,
+        session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) -> Result<(Callee, usize, ScriptRules), String> {
         let name = if by_name {
@@ -82,6 +82,7 @@ impl Node {
         }?;
         let text = (!by_name).then_some(args[1]);
         let flags = self.scripting.find(&name, text, crate::REDIS_VERSION)?;
+        self.share_script(&name, session);
         let rules = self.rules(flags, read_only, session, cx)?;
         let callee = self.scripting.callee(&name).ok_or("NOSCRIPT No matching script.")?;
         Ok((callee, keys, rules))
@@ -372,7 +373,7 @@ impl Node {
     pub(crate) fn script_command(
         &mut self,
         id: CommandId,
-        session: &Session,
+        session: &mut Session,
         args: &[&[u8]],
         cx: &mut RequestContext<'_>,
     ) {
@@ -381,9 +382,9 @@ impl Node {
             CommandId::ScriptLoad => {
                 let name = digest(args[2]);
                 let Ok(known) = ScriptSha::try_from(name.as_bytes()) else { return };
-                match self.scripting.find(&known, Some(args[2]), crate::REDIS_VERSION) {
-                    Ok(_) => {
-                        self.scripting.keep(&known);
+                match self.scripting.load(&known, args[2]) {
+                    Ok(()) => {
+                        self.share_script(&known, session);
                         reply.bulk(name.as_bytes());
                     }
                     Err(why) => reply.error_bytes(why.as_bytes()),
@@ -396,11 +397,11 @@ impl Node {
                 }
             }
             CommandId::ScriptFlush => match &args[2..] {
-                [] => self.flush_scripts(&mut reply),
+                [] => self.flush_scripts(session, &mut reply),
                 [how]
                     if how.eq_ignore_ascii_case(b"sync") || how.eq_ignore_ascii_case(b"async") =>
                 {
-                    self.flush_scripts(&mut reply);
+                    self.flush_scripts(session, &mut reply);
                 }
                 _ => reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"),
             },
@@ -413,8 +414,9 @@ impl Node {
         }
     }
 
-    fn flush_scripts(&mut self, reply: &mut Reply<'_>) {
+    fn flush_scripts(&mut self, session: &mut Session, reply: &mut Reply<'_>) {
         self.scripting.flush();
+        self.share_script_flush(session);
         reply.ok();
     }
 }

@@ -1,5 +1,6 @@
 //! The script cache, keyed by SHA-1 digest.
 
+use super::ScriptNote;
 use script::{Engine, Flags, Script, header};
 use std::collections::BTreeMap;
 
@@ -26,8 +27,16 @@ struct CachedScript {
     text: Box<[u8]>,
     /// It was added by SCRIPT LOAD and is never evicted.
     pinned: bool,
+    /// The replicas have it too.
+    is_shared: bool,
     /// The number of its last use.
     used: u64,
+}
+
+impl CachedScript {
+    fn note(&self) -> ScriptNote {
+        ScriptNote::Add { text: self.text.to_vec(), is_pinned: self.pinned }
+    }
 }
 
 impl ScriptCache {
@@ -73,32 +82,60 @@ impl ScriptCache {
         let (flags, text) = (header.flags, Box::<[u8]>::from(text));
         self.bytes += text.len();
         self.uses += 1;
-        self.scripts
-            .insert(*name, CachedScript { script, flags, text, pinned: false, used: self.uses });
+        self.scripts.insert(
+            *name,
+            CachedScript { script, flags, text, pinned: false, is_shared: false, used: self.uses },
+        );
         self.evictable.push(*name);
         Ok(flags)
     }
 
-    /// Evicts the least recently used EVAL script if there are too many. Returns whether it did.
-    pub(super) fn trim(&mut self, engine: &mut Engine) -> bool {
-        let last_use = |at: &usize| self.scripts.get(&self.evictable[*at]).map(|entry| entry.used);
-        if self.evictable.len() > MAX_EVAL_SCRIPTS
-            && let Some(oldest) = (0..self.evictable.len()).min_by_key(last_use)
-            && let Some(entry) = self.scripts.remove(&self.evictable.swap_remove(oldest))
-        {
-            self.bytes -= entry.text.len();
-            engine.forget(entry.script);
-            return true;
-        }
-        false
+    /// The least recently used EVAL script, if there are too many. If `spares_shared`, it is one
+    /// that only this server has, as long as there are such.
+    pub(super) fn excess(&self, spares_shared: bool) -> Option<ScriptSha> {
+        let rank = |name: &&ScriptSha| {
+            self.scripts.get(*name).map(|entry| (spares_shared && entry.is_shared, entry.used))
+        };
+        // The newest is about to run.
+        let (_, older) =
+            self.evictable.split_last().filter(|_| self.evictable.len() > MAX_EVAL_SCRIPTS)?;
+        older.iter().min_by_key(rank).copied()
     }
 
-    /// Exempts a script from eviction, for SCRIPT LOAD.
+    /// Removes an EVAL script. Returns whether the replicas have it.
+    pub(super) fn evict(&mut self, name: &ScriptSha, engine: &mut Engine) -> bool {
+        let Some(at) = self.evictable.iter().position(|known| known == name) else { return false };
+        let Some(entry) = self.scripts.remove(&self.evictable.remove(at)) else { return false };
+        self.bytes -= entry.text.len();
+        engine.forget(entry.script);
+        entry.is_shared
+    }
+
+    /// Exempts a script from eviction, for SCRIPT LOAD. The replicas have to learn of that.
     pub(super) fn keep(&mut self, name: &ScriptSha) {
         if let Some(entry) = self.scripts.get_mut(name).filter(|entry| !entry.pinned) {
-            entry.pinned = true;
+            (entry.pinned, entry.is_shared) = (true, false);
             self.evictable.retain(|called| called != name);
         }
+    }
+
+    /// Whether the replicas have a script, and it is pinned if it `must_be_pinned`.
+    pub(super) fn is_shared(&self, name: &[u8], must_be_pinned: bool) -> bool {
+        self.find(name).is_some_and(|entry| entry.is_shared && (entry.pinned || !must_be_pinned))
+    }
+
+    /// Records that the replicas have a script. Returns their note, unless they had it before.
+    pub(super) fn share(&mut self, name: &ScriptSha) -> Option<ScriptNote> {
+        let entry = self.scripts.get_mut(name).filter(|entry| !entry.is_shared)?;
+        entry.is_shared = true;
+        Some(entry.note())
+    }
+
+    /// The notes that give another server these scripts, the least recently used first.
+    pub(super) fn notes(&self) -> impl Iterator<Item = ScriptNote> {
+        let mut entries: Vec<&CachedScript> = self.scripts.values().collect();
+        entries.sort_unstable_by_key(|entry| entry.used);
+        entries.into_iter().map(CachedScript::note)
     }
 
     pub(super) fn bytes(&self) -> usize {

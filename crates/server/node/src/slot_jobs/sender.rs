@@ -82,6 +82,8 @@ pub(crate) struct Sender {
     /// While writers are throttled, the bytes that they may still add: half of what is
     /// acknowledged.
     credit: Option<i64>,
+    /// The target gets the scripts too. One of an earlier release would refuse them.
+    forwards_notes: bool,
 }
 
 /// The copy.
@@ -102,6 +104,7 @@ impl Sender {
             in_flight_bytes: 0,
             largest: 0,
             credit: None,
+            forwards_notes: false,
         }
     }
 
@@ -233,6 +236,21 @@ impl Sender {
         }
         if let Some(args) = request {
             self.forward_command(keyspace, db, args);
+        }
+    }
+
+    pub(crate) fn forwards_notes(&self) -> bool {
+        self.forwards_notes
+    }
+
+    pub(crate) fn begin_notes(&mut self) {
+        self.forwards_notes = true;
+    }
+
+    /// Forwards a note about a script.
+    pub(crate) fn forward_note(&mut self, note: &str) {
+        if self.forwards_notes && self.stage < Stage::Ended {
+            self.insert(self.queue.len(), 0, &[b"PING", note.as_bytes()]);
         }
     }
 

@@ -4,6 +4,7 @@
 //! request can name several keys of the same shard.
 
 pub(super) mod cluster;
+mod deployment;
 mod pool;
 
 use super::config::BackendConfig;
@@ -13,6 +14,7 @@ use super::links::{Link, LinkId, Links};
 use crate::pools::Pool;
 use crate::pools::stats::PoolStats;
 use cluster::{Cluster, Redirect};
+use deployment::Deployment;
 use machine::{Instant, NetError, Now, Out, Span, Status};
 use pool::PoolState;
 use std::ops::{Index, IndexMut, Range};
@@ -104,6 +106,9 @@ impl Backends {
             cluster.moved(*slot, links.server_index(target, front));
             cluster.refresh_soon(now);
         }
+        if let Some(deployment) = &mut cluster.deployment {
+            deployment.avoid(server, now);
+        }
         Some(redirect)
     }
 
@@ -147,6 +152,11 @@ impl Backend {
 
     pub(crate) fn cluster_mut(&mut self) -> Option<&mut Cluster> {
         if let Backend::Cluster(cluster) = self { Some(cluster) } else { None }
+    }
+
+    /// Present for a cluster whose nodes share their settings.
+    pub(crate) fn deployment(&self) -> Option<&Deployment> {
+        if let Backend::Cluster(cluster) = self { cluster.deployment.as_ref() } else { None }
     }
 
     pub(crate) fn pool(&self) -> Option<&PoolState> {
@@ -224,7 +234,15 @@ impl Backend {
     /// Records that a server connection failed or was closed.
     pub(crate) fn lost(&mut self, link: &Link, why: Option<NetError>, now: Now, out: &mut Out) {
         match self {
-            Backend::Cluster(cluster) => cluster.refresh_soon(now.mono),
+            Backend::Cluster(cluster) => {
+                cluster.refresh_soon(now.mono);
+                // A server closes idle connections without having failed.
+                if let Some(deployment) =
+                    cluster.deployment.as_mut().filter(|_| !link.pending().is_empty())
+                {
+                    deployment.avoid(link.server, now.mono);
+                }
+            }
             Backend::Pool(state) => state.lost(link, why, now, out),
         }
     }
@@ -243,11 +261,20 @@ impl Backend {
         }
     }
 
-    /// Judges a server that has sent nothing for `wait`, since a request that `blocks` or not.
-    pub(crate) fn judge(&mut self, server: u32, blocks: bool, wait: Span, now: Instant) -> Verdict {
+    /// Judges a server that has sent nothing for `wait`, since a request that `blocks` or not, and
+    /// that it `may_read` as a replica or not.
+    pub(crate) fn judge(
+        &mut self,
+        server: u32,
+        (blocks, may_read): (bool, bool),
+        wait: Span,
+        now: Instant,
+    ) -> Verdict {
+        let may_read =
+            may_read && self.deployment().is_some_and(|deployment| deployment.is_replica(server));
         if let Backend::Cluster(cluster) = self
             && !cluster.servers.contains(&server)
-            && (wait > GRACE || wait.min(cluster.map_age(now)) > GRACE_AFTER_CHANGE)
+            && (wait > GRACE || !may_read && wait.min(cluster.map_age(now)) > GRACE_AFTER_CHANGE)
         {
             return Verdict::TimedOut;
         }

@@ -90,6 +90,12 @@ impl Clients {
         client.filter(|client| client.id == id).zip(self.sessions.get_mut(id.conn))
     }
 
+    /// Whether a client has subscriptions.
+    pub(crate) fn is_subscriber(&self, conn: ConnId) -> bool {
+        let client = self.records.get(conn.0 as usize).and_then(Option::as_deref);
+        client.is_some_and(|client| !client.pubsub_links.is_empty())
+    }
+
     /// The clients of a frontend, without one that is taken out.
     pub(crate) fn of_frontend(&mut self, front: u16) -> impl Iterator<Item = &mut Client> {
         let all = self.records.iter_mut().flatten().map(|client| &mut **client);
@@ -137,7 +143,11 @@ impl Clients {
             // It may have unread requests. The event is repeated when reading resumes.
             Some(client) if client.is_full => out.act(Action::PauseReads { conn }),
             // A blocked or subscribed client could wait indefinitely.
-            Some(client) if client.dedicated.is_some() || !client.pubsub_links.is_empty() => {
+            Some(client)
+                if client.is_blocked
+                    || client.dedicated.is_some()
+                    || !client.pubsub_links.is_empty() =>
+            {
                 out.close(conn);
             }
             Some(client) if !client.replies.is_empty() => self.close_when_answered(conn, out),

@@ -5,6 +5,7 @@
 
 mod auth;
 mod configure;
+mod deployment;
 mod dispatch;
 mod events;
 mod failures;
@@ -16,6 +17,7 @@ mod replies;
 mod requests;
 mod routing;
 mod subscribe;
+mod tracking;
 mod transaction;
 
 use super::Relay;

@@ -1,7 +1,7 @@
 //! The configuration of each frontend, and its listening sockets.
 
 use super::config::Frontend;
-use machine::{Action, Level, ListenOn, NetError, Out, Token};
+use machine::{Action, Level, ListenOn, NetError, Out, Peer, Token};
 use session::{Admission, Handled, Mode, Renames, Session};
 use std::collections::BTreeMap;
 use std::ops::Index;
@@ -16,6 +16,8 @@ pub(crate) struct Frontends {
     total_listeners: u64,
     /// The version reported to clients.
     version: &'static str,
+    /// `proxy-read-port`.
+    read_port: u16,
 }
 
 /// A listening socket of a frontend.
@@ -39,7 +41,17 @@ impl Index<u16> for Frontends {
 
 impl Frontends {
     pub(crate) fn new(all: Vec<Frontend>, version: &'static str) -> Self {
-        Frontends { all, listeners: BTreeMap::new(), total_listeners: 0, version }
+        Frontends { all, listeners: BTreeMap::new(), total_listeners: 0, version, read_port: 0 }
+    }
+
+    pub(crate) fn set_read_port(&mut self, port: u16) {
+        self.read_port = port;
+    }
+
+    /// Whether a client has connected to `proxy-read-port`.
+    pub(crate) fn is_read_port(&self, peer: &Peer) -> bool {
+        self.read_port != 0
+            && matches!(peer, Peer::Tcp { local, .. } if local.port() == self.read_port)
     }
 
     /// Takes the configured frontends at startup, so that they can be added one by one.

@@ -60,6 +60,8 @@ pub(crate) struct Links {
     /// Cluster nodes that have lost a connection and not answered since. A dying process may still
     /// accept the next one, and a write sent over it would be in doubt too.
     suspect: BTreeSet<u32>,
+    /// The tracking clients that have lost a connection, and with it their invalidations.
+    interrupted_trackers: Vec<ClientId>,
     /// A connection has exceeded [`MAX_UNANSWERED_BYTES`].
     is_overloaded: bool,
     /// When unused connections are closed.
@@ -184,6 +186,7 @@ impl Links {
     ) {
         let needs_own = pending.words.is_some()
             || pending.held_back > 0
+            || pending.blocks
             || (pending.is_large() || pending.is_suspect()) && self.has_files();
         let id = if needs_own {
             self.lend(server, login, out)
@@ -226,7 +229,10 @@ impl Links {
         let (server, login) = (link.server, link.login);
         let is_lent = link.owner.is_none()
             && link.pending().front().is_some_and(|request| {
-                request.is_large() || request.is_suspect() || request.held_back > 0
+                request.is_large()
+                    || request.is_suspect()
+                    || request.held_back > 0
+                    || request.blocks
             });
         link.pop_request();
         if is_lent && self.shared(server, login) != Some(id) {
@@ -375,6 +381,7 @@ impl Links {
         self.get(id)?;
         let (_, link) = self.all[id.at as usize].take()?;
         self.free.push(id.at);
+        self.interrupted_trackers.extend(self.logins.get(link.login).tracker());
         link.add_traffic_to(self.closed.entry(link.server).or_default());
         match &link.state {
             LinkState::Connecting(attempt) => drop(self.attempts.remove(&attempt.token())),
@@ -390,6 +397,21 @@ impl Links {
             self.shared[link.login.0 as usize][link.server as usize] = None;
         }
         Some(link)
+    }
+
+    /// Takes the tracking clients that have lost a connection.
+    pub(crate) fn take_interrupted_trackers(&mut self) -> Vec<ClientId> {
+        std::mem::take(&mut self.interrupted_trackers)
+    }
+
+    /// Closes the connections on which a request of this client blocks.
+    pub(crate) fn close_blocked(&mut self, client: ClientId, out: &mut Out) {
+        let is_blocked = |link: &Link| {
+            link.pending().front().is_some_and(|request| request.blocks)
+                && link.next_client_request().is_some_and(|request| request.client == client)
+        };
+        let blocked = self.iter().filter(|(_, link)| is_blocked(link)).map(|(id, _)| id);
+        self.close(blocked.collect::<Vec<_>>(), out);
     }
 
     /// Removes each of these connections.

@@ -1,5 +1,6 @@
 //! Credentials, protocol and database of server connections.
 
+use super::request::ClientId;
 use crate::pools::Pool;
 use connector::Credentials;
 use session::{Renames, Session};
@@ -14,12 +15,33 @@ pub(crate) struct Login {
     pub(crate) db: u32,
     /// For [probes](super::probes), which need connections of their own.
     pub(crate) is_probe: bool,
+    pub(crate) mode: Mode,
+}
+
+/// What the nodes of a deployment are told about a connection.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) enum Mode {
+    /// Nothing.
+    #[default]
+    Plain,
+    /// That it comes from a proxy. This holds for the other modes too.
+    Proxied,
+    /// That it carries the reads of clients that have sent READONLY.
+    Reading,
+    /// CLIENT TRACKING ON with these options, for this client alone.
+    Tracking(ClientId, Vec<Vec<u8>>),
 }
 
 impl Login {
-    pub(crate) fn new(credentials: Credentials, session: &Session) -> Self {
-        let (protocol, db) = (session.protocol, session.db);
-        Login { credentials: Some(credentials), protocol, db, is_probe: false }
+    /// This login with other credentials.
+    pub(crate) fn with_credentials(&self, credentials: Credentials, session: &Session) -> Self {
+        let (protocol, db, mode) = (session.protocol, session.db, self.mode.clone());
+        Login { credentials: Some(credentials), protocol, db, is_probe: false, mode }
+    }
+
+    /// The client whose keys the connections of this login track.
+    pub(crate) fn tracker(&self) -> Option<ClientId> {
+        if let Mode::Tracking(client, _) = self.mode { Some(client) } else { None }
     }
 
     /// Returns the login for a pool's servers.
@@ -46,6 +68,18 @@ impl Login {
         }
         if self.db != 0 {
             renames.encode(CommandId::Select, &[self.db.to_string().as_bytes()], &mut encoded);
+            count += 1;
+        }
+        if self.mode != Mode::Plain {
+            let words: &[&[u8]] =
+                if self.mode == Mode::Reading { &[b"PROXIED", b"READONLY"] } else { &[b"PROXIED"] };
+            renames.encode(CommandId::Deployment, words, &mut encoded);
+            count += 1;
+        }
+        if let Mode::Tracking(_, options) = &self.mode {
+            let words =
+                [&b"TRACKING"[..], b"ON"].into_iter().chain(options.iter().map(Vec::as_slice));
+            renames.encode(CommandId::Client, &words.collect::<Vec<_>>(), &mut encoded);
             count += 1;
         }
         (encoded, count)
@@ -106,8 +140,13 @@ impl Logins {
     }
 
     pub(crate) fn get(&self, id: LoginId) -> &Login {
-        const NONE: &Login =
-            &Login { credentials: None, protocol: Protocol::Resp2, db: 0, is_probe: false };
+        const NONE: &Login = &Login {
+            credentials: None,
+            protocol: Protocol::Resp2,
+            db: 0,
+            is_probe: false,
+            mode: Mode::Plain,
+        };
         self.all.get(id.0 as usize).and_then(Option::as_ref).map_or(NONE, |(login, _)| login)
     }
 }

@@ -18,8 +18,8 @@ pub(crate) enum MergePolicy {
     Sum,
     /// The minimum of integer replies.
     Min,
-    /// The element-wise AND of arrays of 0 and 1.
-    And,
+    /// The element-wise minimum of arrays of integers, which for 0 and 1 is their AND.
+    MinOfEach,
     /// The concatenation of arrays.
     Concat,
     /// The same without repeated elements. Both shards list a key at the end of its migration.
@@ -30,7 +30,7 @@ pub(crate) enum MergePolicy {
     Elements(Vec<u32>),
     /// The first that is not null.
     NotNull,
-    /// A single INFO reply, rewritten so that the proxy looks like a standalone server.
+    /// INFO, with the totals of the servers that have answered.
     Info,
     /// A single SCAN reply, whose cursor is rewritten.
     Scan(ScanPosition),
@@ -101,13 +101,18 @@ impl ReplyMerger {
         match (&self.policy, error) {
             (MergePolicy::Transaction(count), _) => Some(complete(*count, good.or(error)?)),
             (MergePolicy::OneSucceeds, _) => good.or(error).cloned(),
+            (MergePolicy::Info, Some(error)) if good.is_none() => Some(error.clone()),
+            (MergePolicy::Info, _) => {
+                let answers = self.parts.iter().map(Vec::as_slice).filter(|part| !is_error(part));
+                super::info::combine(&answers.collect::<Vec<_>>())
+            }
             (_, Some(error)) => Some(error.clone()),
             (MergePolicy::AllSucceed, _) => good.cloned(),
             (MergePolicy::Sum, _) => {
                 self.numbers()?.into_iter().try_fold(0, i64::checked_add).map(integer)
             }
             (MergePolicy::Min, _) => self.numbers()?.into_iter().min().map(integer),
-            (MergePolicy::And, _) => self.all_true(),
+            (MergePolicy::MinOfEach, _) => self.min_of_each(),
             (MergePolicy::Concat | MergePolicy::Union, _) => self.concat(),
             (MergePolicy::Newest(count), _) => self.newest(*count),
             (MergePolicy::Elements(order), _) => self.elements(order),
@@ -115,26 +120,22 @@ impl ReplyMerger {
                 let null = |part: &&Vec<u8>| matches!(&part[..], b"$-1\r\n" | b"_\r\n");
                 self.parts.iter().find(|part| !null(part)).or(self.parts.first()).cloned()
             }
-            (MergePolicy::Info, _) => as_standalone_info(self.parts.first()?),
             (MergePolicy::Scan(position), _) => rewrite_scan_reply(self.parts.first()?, *position),
         }
     }
 
     fn numbers(&self) -> Option<Vec<i64>> {
-        let number =
-            |part: &Vec<u8>| number::parse_i64(part.strip_prefix(b":")?.strip_suffix(b"\r\n")?);
-        self.parts.iter().map(number).collect()
+        self.parts.iter().map(|part| number_of(part)).collect()
     }
 
-    fn all_true(&self) -> Option<Vec<u8>> {
+    fn min_of_each(&self) -> Option<Vec<u8>> {
         let lists = self.lists()?;
         let mut whole = Vec::new();
         let mut reply = Reply::new(&mut whole, wire::reply::Protocol::Resp2);
         let len = lists.first()?.len();
         reply.array(len);
         for at in 0..len {
-            let all = lists.iter().all(|list| list.get(at) == Some(&&b":1\r\n"[..]));
-            reply.integer(i64::from(all));
+            reply.integer(lists.iter().map(|list| number_of(list.get(at)?)).min()??);
         }
         Some(whole)
     }
@@ -189,6 +190,10 @@ pub(crate) fn complete(count: u32, replies: &[u8]) -> Vec<u8> {
     [b"+OK\r\n", &QUEUED.repeat(count as usize)[..], replies].concat()
 }
 
+fn number_of(reply: &[u8]) -> Option<i64> {
+    number::parse_i64(reply.strip_prefix(b":")?.strip_suffix(b"\r\n")?)
+}
+
 fn integer(value: i64) -> Vec<u8> {
     format!(":{value}\r\n").into_bytes()
 }
@@ -212,16 +217,6 @@ fn elements(list: &[u8]) -> Option<Vec<&[u8]>> {
         all.push(rest.split_off(..len)?);
     }
     Some(all)
-}
-
-/// Rewrites a node's INFO reply to standalone mode. Returns `None` if it is not a string.
-fn as_standalone_info(reply: &[u8]) -> Option<Vec<u8>> {
-    let kind = reply.first().filter(|kind| b"$=".contains(kind))?;
-    let text = reply[memchr::memchr(b'\n', reply)? + 1..].strip_suffix(b"\r\n")?;
-    let text = String::from_utf8_lossy(text)
-        .replace("redis_mode:cluster\r\n", "redis_mode:standalone\r\n")
-        .replace("cluster_enabled:1\r\n", "cluster_enabled:0\r\n");
-    Some(format!("{}{}\r\n{text}\r\n", char::from(*kind), text.len()).into_bytes())
 }
 
 fn rewrite_scan_reply(reply: &[u8], position: ScanPosition) -> Option<Vec<u8>> {
@@ -261,7 +256,7 @@ mod tests {
         joins(MergePolicy::Sum, &[":1\r\n", "-OOM no\r\n"], "-OOM no\r\n");
         joins(MergePolicy::OneSucceeds, &["-NOTBUSY no\r\n", "+OK\r\n"], "+OK\r\n");
         joins(
-            MergePolicy::And,
+            MergePolicy::MinOfEach,
             &["*2\r\n:1\r\n:1\r\n", "*2\r\n:1\r\n:0\r\n"],
             "*2\r\n:1\r\n:0\r\n",
         );
@@ -290,13 +285,6 @@ mod tests {
         assert_eq!(ScanPosition::split(encoded(2, "5"), 3), (2, 5));
         assert_eq!(encoded(2, "0"), 0);
         assert!(encoded(2, "281474976710655") < 1 << f64::MANTISSA_DIGITS);
-    }
-
-    #[test]
-    fn info_describes_a_standalone_server() {
-        let encoded = as_standalone_info(b"$41\r\nredis_mode:cluster\r\ncluster_enabled:1\r\n\r\n");
-        let text = "redis_mode:standalone\r\ncluster_enabled:0\r\n";
-        assert_eq!(encoded, Some(format!("${}\r\n{text}\r\n", text.len()).into_bytes()));
     }
 
     #[test]

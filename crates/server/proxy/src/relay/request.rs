@@ -74,6 +74,8 @@ pub(crate) enum Recipient {
     Queued(RequestId),
     /// The proxy, which has ended such checks with DISCARD.
     Discard,
+    /// A tracking client, for which a connection has been opened.
+    Tracking(ClientId),
     /// The clients that wait for a probe of this server.
     Probe(u32, ProbeStep),
     /// The slot map refresh, which has asked this server.
@@ -94,6 +96,8 @@ pub(crate) struct PendingRequest {
     pub(crate) dedicated: bool,
     /// It may block, so a missing reply does not indicate a server failure.
     pub(crate) blocks: bool,
+    /// It is a read that a replica may answer, unless it is retried.
+    pub(crate) prefers_replica: bool,
     /// Number of retries so far.
     pub(crate) tries: u8,
     /// How many connections a server has closed instead of answering it.
@@ -142,6 +146,7 @@ impl PendingRequest {
             writes: sending.writes,
             dedicated: false,
             blocks: false,
+            prefers_replica: false,
             tries: 0,
             closes: 0,
             skip_replies: 0,

@@ -247,6 +247,9 @@ fn walk(
     let tables = if keyspace.is_slotted() { SLOTS } else { 1 };
     let (mut entries, mut buckets) = (0, count.saturating_mul(10));
     while at.slot < tables {
+        if cx.data.counters.last_scanned_slot.is_some_and(|last| at.slot > usize::from(last)) {
+            return Some(at);
+        }
         let slot = at.slot as u16;
         let table = keyspace.table(DbSlot::new(cx.data.db_slot.db(), slot));
         if let Some(table) = table.filter(|_| keyspace.is_listed(slot)) {

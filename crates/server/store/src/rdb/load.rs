@@ -3,7 +3,7 @@
 use super::batch::{Batch, KeyRead, Read};
 use super::reader::Item;
 use crate::access::AccessClock;
-use crate::keyspace::{DbSlot, Keyspace, MARKERS_FIELD};
+use crate::keyspace::{DbSlot, Keyspace, MARKERS_FIELD, SCRIPT_FIELD};
 use crate::peer_import;
 use crate::table::Hash;
 use std::fmt;
@@ -145,6 +145,11 @@ impl Loader {
             Item::Header { .. } => {
                 keyspace.functions.clear();
                 keyspace.migration.markers.clear();
+                keyspace.loaded_scripts.clear();
+                Ok(())
+            }
+            Item::Aux { key, value } if key == SCRIPT_FIELD.as_bytes() => {
+                keyspace.loaded_scripts.push(value.clone());
                 Ok(())
             }
             Item::Aux { .. } | Item::SlotImport { .. } if self.options.slotted => {

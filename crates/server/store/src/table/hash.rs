@@ -18,6 +18,12 @@ impl Hash {
 #[derive(Clone, Copy)]
 pub struct Hasher(SipHasher13);
 
+impl PartialEq for Hasher {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.keys() == other.0.keys()
+    }
+}
+
 impl Hasher {
     /// A hasher with this secret.
     pub fn new(secret: [u8; 16]) -> Self {

@@ -202,7 +202,7 @@ fn set_standby_on(node: &Node, connector: &Connector, value: &str) -> Result<()>
     }
     let failed = |error: client::Error| Error::Server(error.to_string());
     let mut connection = connector.connect(node.endpoint()).map_err(failed)?;
-    connection.query(&["CONFIG", "SET", "standby", value]).map_err(failed)?;
+    connection.configure(&["CONFIG", "SET", "standby", value]).map_err(failed)?;
     if connection.query(&["CONFIG", "REWRITE"]).is_err() {
         println!("{name} cannot save 'standby {value}'. Change its configuration too.");
     }

@@ -18,7 +18,7 @@ pub(crate) fn set(
 ) -> client::Result<()> {
     let mut words: Vec<&[u8]> = vec![b"CONFIG", b"SET"];
     words.extend(pairs.iter().flat_map(|(directive, value)| [directive.as_bytes(), *value]));
-    connector.with_timeout(CHANGE_TIMEOUT).connect(server.endpoint())?.query(&words).map(drop)
+    connector.with_timeout(CHANGE_TIMEOUT).connect(server.endpoint())?.configure(&words)
 }
 
 /// Sends CONFIG REWRITE, and returns whether the server has a configuration file.

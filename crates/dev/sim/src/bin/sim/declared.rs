@@ -3,7 +3,8 @@
 //! Servers are replaced, restarted at other addresses and scaled, under faults and with stale DNS.
 //! A second deployment of the same name takes addresses that the first has given up. The history
 //! must be linearizable throughout, the two must never mix, and each event must end in the
-//! declared state. `--operator` adds lost majorities, their recovery, and an operator's mistakes.
+//! declared state. No confirmed change of a user or a directive may be undone.
+//! `--operator` adds lost majorities, their recovery, and an operator's mistakes.
 //! `--sick-hosts` bounds the time without writes while a disk or a link works badly, and then
 //! damages a file and takes the memory of a host.
 
@@ -15,6 +16,7 @@ mod lost_majority;
 mod mistakes;
 mod plan;
 mod pods;
+mod settings;
 mod sick_host;
 mod unfit_copy;
 

@@ -5,12 +5,15 @@ use crate::command::CommandId as Id;
 use crate::command::builder::{command, key};
 use crate::command::category::{IN_ADMIN, IN_CONNECTION, IN_DANGEROUS, IN_KEYSPACE};
 use crate::command::flag::{
-    ADMIN, ALLOW_BUSY, ASKING, DENYOOM, FAST, LOADING, NO_ASYNC_LOADING, NO_MULTI, NONE, NOSCRIPT,
-    PROTECTED, READONLY, SENTINEL, STALE, WRITE,
+    ADMIN, ALLOW_BUSY, ASKING, DENYOOM, FAST, LOADING, NO_ASYNC_LOADING, NO_AUTH, NO_MULTI, NONE,
+    NOSCRIPT, PROTECTED, READONLY, SENTINEL, STALE, WRITE,
 };
 use crate::command::keys::uses::{OW, RO, UPDATE};
 
-pub(super) const ROWS: [Command; 100] = [
+/// The flags of a command that a proxy sends before its client's first request.
+const HANDSHAKE: u32 = NOSCRIPT | NO_MULTI | LOADING | STALE | ALLOW_BUSY;
+
+pub(super) static ROWS: [Command; 104] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE).about("6.0.0", "", "Commands about access rules."),
     command(Id::AclCat, "cat", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Lists the command categories, or the commands of one.")
@@ -149,18 +152,36 @@ pub(super) const ROWS: [Command; 100] = [
     command(Id::Deployment, "deployment", -2, NONE, NONE).about(
         "7.2.4",
         "",
-        "Commands that the servers of a deployment send each other.",
+        "Commands of a deployment that manages itself.",
     ),
     command(Id::DeploymentHelp, "help", 2, LOADING | STALE, NONE)
         .about("7.2.4", "O(1)", "Describes the subcommands.")
         .within(Id::Deployment),
+    command(Id::DeploymentLogin, "login", -3, HANDSHAKE | ADMIN, NONE)
+        .about("7.2.4", "O(N)", "Authenticates a proxy port's client by its certificate.")
+        .within(Id::Deployment),
+    command(Id::DeploymentMerge, "merge", 4, ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE, NONE)
+        .about("7.2.4", "O(N)", "Exchanges the deployment's settings with another server.")
+        .within(Id::Deployment),
     command(Id::DeploymentOrder, "order", -4, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
         .about("7.2.4", "O(N)", "Carries out one step of the deployment's manager.")
+        .within(Id::Deployment),
+    command(Id::DeploymentProxied, "proxied", -2, HANDSHAKE | NO_AUTH, NONE)
+        .about("7.2.4", "O(1)", "Marks the connection as one that comes through a proxy port.")
         .within(Id::Deployment),
     command(Id::DeploymentReport, "report", -2, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("7.2.4", "O(N)", "Describes this server to the deployment's manager.")
         .within(Id::Deployment)
         .tips(&["nondeterministic_output"]),
+    command(
+        Id::DeploymentSettings,
+        "settings",
+        -3,
+        ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE,
+        NONE,
+    )
+    .about("7.2.4", "O(N)", "Lists or drops the settings that override the servers' files.")
+    .within(Id::Deployment),
     command(Id::Eventlog, "eventlog", -2, SENTINEL, NONE).about(
         "7.2.4",
         "",

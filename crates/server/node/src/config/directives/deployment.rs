@@ -14,5 +14,6 @@ pub(super) const ROWS: &[Directive] = &[
     supported("deployment-replicas", Kind::Int(1, 15), "2", slot!(deployment.replicas)),
     supported("deployment-shards", Kind::Int(1, 500), "1", slot!(deployment.shards)),
     supported("deployment-witness-only", Kind::Bool, "no", slot!(deployment.is_witness_only)),
+    supported("proxy-read-port", Kind::Int(0, 65535), "0", slot!(cluster.ports.proxy_read)).fixed(),
     supported("standby", Kind::Bool, "no", slot!(clients.standby)),
 ];

@@ -93,7 +93,7 @@ pub(super) const ROWS: &[Directive] = &[
     ),
     ignored("enable-debug-assert", Kind::Bool, "no").fixed().hidden(),
     ignored("extended-redis-compatibility", Kind::Bool, "no"),
-    ignored("hash-seed", Kind::Text, "").fixed(),
+    supported("hash-seed", Kind::Text, "", slot!(hash_seed)).fixed(),
     ignored("hide-user-data-from-log", Kind::Bool, "yes"),
     supported("import-mode", Kind::Bool, "no", slot!(clients.import_mode)),
     ignored("io-threads-always-active", Kind::Bool, "no").hidden(),

@@ -2,11 +2,14 @@
 
 use crate::node::Node;
 use crate::proxy_route::Destination;
+use crate::shared_settings::proxy_credentials;
 use cluster::NodeId;
+use connector::{ReplicaSetRoute, RouteTls};
 use deployment::Report;
 use lossless::Address;
 use machine::{ConnId, Instant, Level, Now, Out, Peer};
 use replication::Target;
+use session::tls::CertificateUser;
 use session::{Awaited, Session, Topic};
 
 /// The channel on which Sentinel clients learn of a new primary.
@@ -122,6 +125,11 @@ impl Node {
         if listener.is_none() {
             self.disconnect_proxy_clients(out);
         }
+        if port != 0 {
+            let read_port = self.config.cluster.ports.proxy_read;
+            let (replica, tls) = (self.nearest_replica(now.mono), self.route_tls(uses_tls, now));
+            self.proxy_route.describe(ReplicaSetRoute { read_port, replica, tls }, out);
+        }
         let name = &self.config.deployment.name;
         let old = self.proxy_route.set(Destination { primary, listener }, name, port, out);
         if let Some((old, new)) = old.zip(self.proxy_route.primary()) {
@@ -129,6 +137,39 @@ impl Node {
                 format!("{name} {} {} {} {}", old.host(), old.port(), new.host(), new.port());
             self.subscriptions.publish(Topic::Channel, SWITCH_CHANNEL, text.as_bytes(), false);
         }
+    }
+
+    fn route_tls(&self, uses_tls: bool, now: Now) -> RouteTls {
+        if !uses_tls {
+            RouteTls::Off
+        } else if !self.shares_settings(now) {
+            RouteTls::Forward
+        } else if self.config.admission.certificate_user == CertificateUser::Off {
+            RouteTls::Decrypt
+        } else {
+            RouteTls::DecryptWithUsers(proxy_credentials(&self.config))
+        }
+    }
+
+    /// The in-sync replica for the reads of this server's proxy ports: this server, or else one on
+    /// its host or in its zone.
+    fn nearest_replica(&self, now: Instant) -> Option<Target> {
+        let own = self.identity()?.address;
+        if self.is_in_sync_replica(now) {
+            return Some(own.target());
+        }
+        let (host, zone) = (&self.config.deployment.host, &self.config.cluster.announce.zone);
+        let replicas = self.peer_reports().filter(|(address, peer)| {
+            let is_fit = peer.is_in_sync && peer.is_linked && peer.sickness.is_none();
+            peer.is_replica && is_fit && peer.settings.is_some() && **address != own
+        });
+        let distance = |(address, peer): &(&Address, &Report)| {
+            let is_same_host =
+                address.host() == own.host() || !host.is_empty() && peer.host == *host;
+            // Servers that are equally far from the replicas choose different ones.
+            (!is_same_host, peer.zone != *zone, **address < own)
+        };
+        replicas.min_by_key(distance).map(|(address, _)| address.target())
     }
 
     fn primary_for_clients(&self, now: Instant) -> Option<Address> {

@@ -61,8 +61,10 @@ impl Node {
             witness: self.witness.id().filter(|_| !is_clone),
             has_records: self.witness.has_replicated_shard(),
             balanced_for: membership.map_or(0, |membership| membership.balanced_for),
+            has_older_peers: self.has_older_peers(),
             ..Report::default()
         };
+        self.shared.describe(config, &mut report);
         self.describe_shard(&mut report, now.mono);
         self.describe_cluster(&mut report);
         report
@@ -161,6 +163,9 @@ impl Node {
         if let Some(text) = self.deployment_state(now) {
             field("deployment_step", &text);
         }
+        if self.shares_settings(now) {
+            self.settings_fields(field);
+        }
         // A cluster lists its nodes in CLUSTER NODES.
         if self.clustering.is_none() {
             for (index, peer) in self.related_servers(&own).into_iter().enumerate() {
@@ -168,6 +173,22 @@ impl Node {
                 field(&format!("deployment_member{index}"), &format_args!("ip={ip},port={port}"));
             }
         }
+    }
+
+    fn settings_fields(&self, field: &mut Field<'_>) {
+        /// The most names in `deployment_settings_differing`.
+        const MAX_NAMES: usize = 10;
+        let settings = self.shared.get();
+        field("deployment_settings", &settings.entries().len());
+        field("deployment_settings_version", &settings.stamp().version.number);
+        let differing =
+            self.shared.list(&self.config).filter(|(.., source)| *source != "deployment");
+        let names: Vec<String> =
+            differing.take(MAX_NAMES).map(|(key, ..)| key.to_string()).collect();
+        if !names.is_empty() {
+            field("deployment_settings_differing", &names.join(", "));
+        }
+        field("deployment_hash_seed", &if self.has_shared_hash_seed() { "shared" } else { "own" });
     }
 
     /// The servers of this deployment in any generation, so that a tool finds them all from one.

@@ -34,6 +34,9 @@ impl Node {
         if self.slot_export.is_none() {
             self.start_export(topology, now, out);
         }
+        if self.slot_export.is_some() {
+            self.export_scripts(now);
+        }
         let Some(mut export) = self.slot_export.take() else { return };
         let result = match export.phase() {
             Phase::Copying | Phase::Paused { .. } => {

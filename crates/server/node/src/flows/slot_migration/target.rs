@@ -191,6 +191,9 @@ impl ImportApplier<'_> {
         if spec.id == CommandId::Cluster {
             return self.import.on_control(args.get(2..)?, self.node.stream.end()).then_some(());
         }
+        if spec.id == CommandId::Ping {
+            return self.node.import_script(args);
+        }
         if spec.id == CommandId::Select {
             self.reply.extend_from_slice(b"-its cluster-databases is too low");
             let db =

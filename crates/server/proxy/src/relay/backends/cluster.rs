@@ -1,5 +1,6 @@
 //! The proxy's slot map of a cluster, and parsing of CLUSTER SLOTS and redirects.
 
+use super::deployment::Deployment;
 use crate::relay::config::Seeds;
 use crate::relay::links::Links;
 use crate::relay::login::{Login, LoginId, Logins};
@@ -31,6 +32,8 @@ pub(crate) struct Cluster {
     refresh: SlotRefresh,
     /// The slot map of the node that embeds this proxy. If set, no other node is queried.
     own_map: Option<Vec<u8>>,
+    /// Present if that node's deployment shares its settings.
+    pub(super) deployment: Option<Deployment>,
 }
 
 /// State of the periodic CLUSTER SLOTS query.
@@ -92,6 +95,12 @@ impl Cluster {
     pub(crate) fn set_own_map(&mut self, map: &SlotMap, node: Address, links: &mut Links) {
         self.own_map = Some(map.reply.clone());
         links.set_own_node(map, &self.seeds.nodes, node);
+        match map.deployment.as_ref().zip(self.seeds.nodes.first()) {
+            Some((map, seed)) => {
+                self.deployment.get_or_insert_default().update(map, (self.front, &seed.host), links)
+            }
+            None => self.deployment = None,
+        }
     }
 
     /// Returns the servers that own slots, or the seeds while there are none.
@@ -259,7 +268,9 @@ pub(crate) enum Redirect {
 pub(crate) const DISCARDED: &str = "-EXECABORT Transaction discarded because of: ";
 
 /// Transient errors. They must match exactly: a script may return a similar error after writing.
-const TRANSIENT_ERRORS: [&str; 11] = [
+const TRANSIENT_ERRORS: [&str; 13] = [
+    wire::proxied::NOT_IN_SYNC,
+    wire::proxied::UNVERIFIED_USERS,
     "TRYAGAIN Multiple keys request during rehashing of slot",
     "CLUSTERDOWN The cluster is down",
     "CLUSTERDOWN The cluster is down and only accepts read commands",

@@ -3,7 +3,7 @@
 use super::reply_queue::ReplyQueue;
 use super::transaction::Transaction;
 use crate::relay::links::{LinkId, Links};
-use crate::relay::login::{Login, LoginId};
+use crate::relay::login::{Login, LoginId, Mode};
 use crate::relay::request::ClientId;
 use machine::{Instant, Out};
 use std::collections::BTreeSet;
@@ -27,6 +27,12 @@ pub(crate) struct Client {
     pub(crate) is_paused: bool,
     /// The cluster's nodes have been asked whether it needs a password.
     pub(crate) is_probed: bool,
+    /// Its unanswered requests have gone to replicas.
+    pub(crate) reads_replicas: bool,
+    /// Its only unanswered request blocks, on connections that are lent for it.
+    pub(crate) is_blocked: bool,
+    /// Invalidations that must not overtake the replies which they may concern.
+    pub(crate) invalidations: Vec<u8>,
     /// The last reply is a protocol error.
     pub(crate) has_protocol_error: bool,
     /// Maximum number of unanswered requests.
@@ -70,6 +76,8 @@ pub(crate) struct PendingAuth {
 pub(crate) struct Checks {
     /// The answer for the held request: the node's error if it has denied it.
     pub(crate) verdict: Option<Result<(), String>>,
+    /// A node has run that request. Without that, the verdict only means that none has denied it.
+    pub(crate) is_confirmed: bool,
     /// The connection on which a node checks the commands of its transaction.
     pub(crate) link: Option<LinkId>,
     /// The `part` of the check whose answer counts. It changes when a check ends or is given up.
@@ -91,6 +99,9 @@ impl Client {
             is_full: false,
             is_paused: false,
             is_probed: false,
+            reads_replicas: false,
+            is_blocked: false,
+            invalidations: Vec::new(),
             has_protocol_error: false,
             window: INITIAL_WINDOW,
             version: 0,
@@ -124,6 +135,19 @@ impl Client {
         links.release_login(old, now);
     }
 
+    /// Changes what the nodes are told about the client's connections. Returns false if it has to
+    /// wait, because later requests would overtake earlier ones.
+    pub(crate) fn set_mode(&mut self, mode: Mode, links: &mut Links, now: Instant) -> bool {
+        let login = links.login(self.login);
+        if login.mode != mode {
+            if !self.is_answered() {
+                return false;
+            }
+            self.set_login(&Login { mode, ..login.clone() }, links, now);
+        }
+        true
+    }
+
     /// Returns the client's dedicated connection, which replaces one to another server.
     pub(crate) fn dedicate(&mut self, server: u32, links: &mut Links, out: &mut Out) -> LinkId {
         links.close(self.dedicated.take_if(|id| links.server(*id) != Some(server)), out);
@@ -147,6 +171,9 @@ impl Client {
         links.close(self.pubsub_links.drain(..), out);
         links.close(self.dedicated.take(), out);
         links.close(self.checks.link.take(), out);
+        if self.is_blocked {
+            links.close_blocked(self.id, out);
+        }
     }
 
     /// Moves the client from a pool to the frontend of a cluster, whose shards differ.

@@ -76,7 +76,9 @@ impl<'v> Context<'v> {
         args: &[&'a [u8]],
     ) -> Option<(&'a [u8], bool)> {
         let spec = spec.filter(|spec| spec.one_key && !spec.flags.has(flag::BLOCKING))?;
-        let is_plain = self.session.closed_gates == 0 && !is_filtered(frontend, spec);
+        let is_plain = self.session.closed_gates == 0
+            && !self.session.modes.readonly
+            && !is_filtered(frontend, spec);
         let key = args.get(usize::from(spec.first_key)).filter(|_| is_plain)?;
         Some((key, !spec.flags.has(flag::READONLY)))
     }

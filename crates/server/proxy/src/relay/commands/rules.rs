@@ -62,7 +62,7 @@ pub(crate) fn merge_policy(spec: &Command) -> Option<MergePolicy> {
         Some("one_succeeded") => MergePolicy::OneSucceeds,
         Some("agg_sum") => MergePolicy::Sum,
         Some("agg_min") => MergePolicy::Min,
-        Some("agg_logical_and") => MergePolicy::And,
+        Some("agg_logical_and") => MergePolicy::MinOfEach,
         // One server's reply is enough.
         Some(_) => return None,
     })
@@ -81,6 +81,7 @@ pub(crate) fn unsupported_error(spec: &Command) -> Option<String> {
             "replicas would keep their users. Send it to each server directly"
         }
         CommandId::Script if spec.id != CommandId::ScriptDebug => return None,
+        CommandId::Himport if spec.id == CommandId::HimportSet => return None,
         CommandId::Client | CommandId::Himport | CommandId::Script => {
             "connections to servers are shared"
         }

@@ -3,7 +3,7 @@
 use super::{Context, Relay};
 use crate::relay::clients::client::PendingAuth;
 use crate::relay::commands::rules;
-use crate::relay::login::{Login, encode_auth};
+use crate::relay::login::{Login, Mode, encode_auth};
 use crate::relay::merge::is_error;
 use crate::relay::request::{ClientId, PendingRequest, Recipient};
 use connector::Credentials;
@@ -32,7 +32,9 @@ impl Relay {
         let db = rules::new_database(id, args, cx.session.db).filter(|_| is_cluster);
         // Later requests use other connections and must not overtake earlier ones.
         let changes_login = matches!(id, CommandId::Auth | CommandId::Hello | CommandId::Reset);
-        if (changes_login || db.is_some()) && !cx.client.is_answered() {
+        let stops_reading =
+            id == CommandId::Readwrite && self.links.login(cx.client.login).mode == Mode::Reading;
+        if (changes_login || stops_reading || db.is_some()) && !cx.client.is_answered() {
             return Some(false);
         }
         if let Some(db) = db {
@@ -51,7 +53,11 @@ impl Relay {
             CommandId::ClientReply => {
                 return Some(cx.reply_error("ERR CLIENT REPLY is not possible through a proxy"));
             }
+            CommandId::Readwrite if stops_reading => {
+                cx.client.set_mode(Mode::Plain, &mut self.links, cx.now.mono);
+            }
             CommandId::Reset => {
+                self.trackers.remove(cx.session);
                 self.end_transaction(cx);
                 cx.client.watched = None;
                 self.links.close(cx.client.dedicated.take(), cx.out);
@@ -62,6 +68,7 @@ impl Relay {
         let previous_protocol = cx.session.protocol;
         let reply = self.frontends.run_connection_command(front, id, args, cx.session)?;
         let logs_out = id == CommandId::Reset && is_cluster;
+        cx.session.modes.readonly |= logs_out && self.frontends.is_read_port(&cx.session.peer);
         if logs_out || cx.session.protocol != previous_protocol {
             cx.session.closed_gates |= if logs_out { gate::AUTH } else { 0 };
             let old =
@@ -93,16 +100,20 @@ impl Relay {
             self.links.close(cx.client.dedicated.take(), cx.out);
         }
         // The proxy knows no user but the default one of its own node.
-        if self.frontends[front].admission.acl.default_user().is_nopass() || user != DEFAULT_USER {
+        let deployment = self.backends[front].deployment();
+        if self.frontends[front].admission.acl.default_user().is_nopass()
+            || user != DEFAULT_USER
+            || deployment.is_some_and(|deployment| deployment.forwards_passwords())
+        {
             let mut request = Vec::new();
             encode_auth(&credentials, self.frontends.renames(front), &mut request);
-            let login = Login::new(credentials, cx.session);
+            let login = self.links.login(cx.client.login).with_credentials(credentials, cx.session);
             return self.verify_login(&login, hello, args, &request, cx);
         }
         let reply = self.frontends.run_connection_command(front, id, args, cx.session);
         let reply = reply.unwrap_or_default();
         if !is_error(&reply) {
-            let login = Login::new(credentials, cx.session);
+            let login = self.links.login(cx.client.login).with_credentials(credentials, cx.session);
             cx.client.set_login(&login, &mut self.links, cx.now.mono);
         }
         cx.reply(&reply)
@@ -156,6 +167,7 @@ impl Relay {
         self.links.release_login(old, now.mono);
         session.closed_gates &= !gate::AUTH;
         session.db = self.links.login(login).db;
+        session.set_user_name(user_of(self.links.login(login).credentials.as_ref()));
         let Some(hello) = hello else { return Some(reply.to_vec()) };
         let args: Vec<&[u8]> = hello.iter().map(Vec::as_slice).collect();
         let reply =

@@ -7,6 +7,7 @@ use crate::relay::request::{LARGE, OutgoingRequest, PendingRequest, Recipient, R
 use session::{admission, gate};
 use std::sync::Arc;
 use wire::command::{self, Command, CommandId};
+use wire::proxied::INLINE_FIELDSET;
 
 impl Relay {
     /// Dispatches a request whose encoded form is `raw`.
@@ -14,6 +15,7 @@ impl Relay {
     pub(super) fn dispatch(&mut self, args: &[&[u8]], raw: &[u8], cx: &mut Context<'_>) -> bool {
         let frontend = &self.frontends[cx.client.front];
         let spec = frontend.admission.renames.find(args[0]);
+        cx.session.activity.last = spec.map(|spec| spec.id);
         // With a margin for the ASKING that may be put before it.
         if raw.len() > LARGE / 2 {
             return cx.in_isolation(|cx| self.dispatch_general(spec, args, raw, cx));
@@ -66,6 +68,14 @@ impl Relay {
                 return cx.reject(&why);
             }
         };
+        cx.session.activity.last = Some(spec.id);
+        if !self.choose_replica(Some(spec), cx) {
+            return false;
+        } else if spec.id == CommandId::HimportSet
+            && let Some(is_taken) = self.import_hash(args, cx)
+        {
+            return is_taken;
+        }
         let request = Request { spec, args, raw };
         if cx.session.closed_gates & gate::demands(spec) & gate::QUEUED != 0 {
             return self.enqueue(request, cx);
@@ -88,6 +98,9 @@ impl Relay {
         if gate::is_subscription(spec) {
             return self.subscribe(request, cx);
         }
+        if let Some(is_taken) = self.deployment_command(request, cx) {
+            return is_taken;
+        }
         let is_forwarded = spec.name == "help" && rules::unsupported_error(spec).is_none();
         if !is_forwarded && let Some(is_taken) = self.connection_command(spec.id, args, cx) {
             return is_taken;
@@ -95,11 +108,28 @@ impl Relay {
         self.route(request, cx)
     }
 
+    /// Dispatches HIMPORT SET with the names of its fields, which only the proxy has. Returns
+    /// `None` for a request that a node has to reject, or that has them already.
+    fn import_hash(&mut self, args: &[&[u8]], cx: &mut Context<'_>) -> Option<bool> {
+        let fieldsets = cx.session.fieldsets.as_ref().filter(|_| args[3] != INLINE_FIELDSET)?;
+        let fields: Vec<Vec<u8>> = fieldsets.fields(args[3])?.into_iter().map(Vec::from).collect();
+        if let Err(error) = fieldsets.pairs(args[3], &args[4..]) {
+            return Some(cx.reject(error));
+        }
+        let fields: Vec<&[u8]> = fields.iter().map(Vec::as_slice).collect();
+        let (words, mut raw) =
+            ([&args[..3], &[INLINE_FIELDSET], &fields, &args[4..]].concat(), Vec::new());
+        wire::request::encode(&words, &mut raw);
+        Some(self.dispatch(&words, &raw, cx))
+    }
+
     /// Dispatches a request whose command is not in the table.
     #[cold]
     fn dispatch_unknown(&mut self, args: &[&[u8]], raw: &[u8], cx: &mut Context<'_>) -> bool {
         if admission::reject_http(args[0], cx.session, cx.out) {
             return true;
+        } else if !self.choose_replica(None, cx) {
+            return false;
         }
         let known = self.commands.get(cx.client.front, args[0]);
         // A name in the table is unknown only if `rename-command` has taken it away.

@@ -63,6 +63,7 @@ impl Machine for Relay {
             Event::Wake => self.wake(now, out),
             Event::TurnEnd { .. } => {
                 self.advance_migrations(now, out);
+                self.advance_tracking(now.mono, out);
                 self.links.flush(out);
                 self.shutdown.advance(&self.clients, &mut self.links, now, out);
             }
@@ -93,6 +94,7 @@ impl Machine for Relay {
             self.deferred.deadline(),
             self.probes.values().filter_map(Probes::deadline).min(),
             self.migrations.deadline(),
+            self.trackers.deadline(),
             self.shutdown.deadline(),
         ];
         deadlines.into_iter().flatten().min()
@@ -166,6 +168,7 @@ impl Relay {
         let backend = &mut self.backends[front];
         if let Some(session) = sessions.get_mut(conn).filter(|_| backend.is_cluster()) {
             session.closed_gates |= gate::AUTH;
+            session.modes.readonly = self.frontends.is_read_port(peer);
         }
         backend.count(|counts| counts.client_connections += 1);
         let login = backend.pool().map(|pool| Login::of_pool(pool.config())).unwrap_or_default();
@@ -187,11 +190,18 @@ impl Relay {
         if let Some(link) = self.links.at(conn) {
             return self.lost(link, error, now, out);
         }
+        if let Some(session) = self.clients.sessions_mut().get_mut(conn) {
+            self.trackers.remove(session);
+        }
         let Some(mut client) = self.clients.remove(conn) else { return };
         client.close_links(&mut self.links, out);
         self.retries.forget(conn);
         self.links.set_client_count(self.clients.sessions().len());
         self.links.release_login(client.login, now.mono);
+        if self.links.login(client.login).tracker().is_some() {
+            // No other client can use these connections.
+            self.links.close_unused_logins(0, out);
+        }
         let has_failed = client.has_protocol_error || error.is_some();
         self.backends[client.front].count(|counts| {
             counts.client_connections -= 1;

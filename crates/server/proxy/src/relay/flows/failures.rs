@@ -88,11 +88,12 @@ impl Relay {
         }
         let waiting = self.links.iter().filter_map(|(id, link)| {
             let silent = now.mono.since(link.silent_since()?);
-            Some((id, link.server, link.pending().front()?.blocks, silent))
+            let request = link.pending().front()?;
+            Some((id, link.server, (request.blocks, request.prefers_replica), silent))
         });
-        for (id, server, blocks, silent) in waiting.collect::<Vec<_>>() {
+        for (id, server, kind, silent) in waiting.collect::<Vec<_>>() {
             let backend = &mut self.backends[self.links.front(server)];
-            match backend.judge(server, blocks, silent, now.mono) {
+            match backend.judge(server, kind, silent, now.mono) {
                 Verdict::Fine => {}
                 Verdict::Stalled => {
                     backend.refresh_soon(now.mono);

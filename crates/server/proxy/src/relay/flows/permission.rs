@@ -32,6 +32,7 @@ impl Relay {
             return Some(false);
         }
         let client = &mut *cx.client;
+        client.checks.is_confirmed = false;
         let shards = backend.shards();
         let turn = client.id.generation as usize + usize::from(client.checks.skipped_nodes);
         let (server, _) = backend.owner(*shards.get(turn % shards.len().max(1))?)?;
@@ -72,6 +73,10 @@ fn check_for(spec: &Command, args: &[&[u8]], cx: &Context<'_>) -> Option<Check> 
         Id::Select if rules::new_database(spec.id, args, cx.session.db).is_some() => return None,
         Id::ClientSetname => Check::Arguments(&[b""]),
         Id::ClientSetinfo => Check::Arguments(&[b"LIB-NAME", b""]),
+        Id::ClientList => Check::Arguments(&[b"ID", b"1"]),
+        Id::ClientTracking => Check::Arguments(&[b""]),
+        Id::HimportPrepare => Check::Arguments(&[b"", b""]),
+        Id::ClientInfo | Id::HimportDiscard | Id::HimportDiscardall => Check::Verbatim,
         Id::ClientCapa => Check::Arguments(&[b"none"]),
         Id::ClientNoEvict | Id::ClientNoTouch => Check::Arguments(&[b"OFF"]),
         Id::Ping | Id::Echo | Id::Select | Id::Readwrite => Check::Verbatim,

@@ -37,6 +37,8 @@ impl Relay {
             Recipient::Discard if reply == b"+OK\r\n" => self.links.release(link, now.mono),
             // The user may lack the permission for DISCARD.
             Recipient::Discard => self.links.close([link], out),
+            // Keys may have changed before the node began to track them.
+            Recipient::Tracking(id) => self.invalidate(id, None, out),
             Recipient::Probe(node, step) => {
                 let front = self.links.front(node);
                 let probes = self.probes.entry(front).or_default();
@@ -82,6 +84,7 @@ impl Relay {
         let Some(client) = client else { return };
         client.end_check();
         client.checks.repeats = 0;
+        client.checks.is_confirmed = !reply.is_empty() && !is_error(reply);
         // After a password change, only new connections fail. If MULTI failed for that reason, its
         // commands would run on the shared connection, outside the transaction.
         let is_logged_out = client.checks.link.is_none() && reply.starts_with(b"-WRONGPASS ");

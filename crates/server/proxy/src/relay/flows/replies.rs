@@ -5,6 +5,7 @@ use crate::relay::backends::cluster::DISCARDED;
 use crate::relay::links::{Link, LinkId, Skipped, SubscriptionReply};
 use crate::relay::merge::{is_denial, is_error};
 use crate::relay::request::{ClientId, Recipient};
+use crate::relay::trackers::INVALIDATION;
 use connector::Target;
 use machine::{Level, Now, Out};
 use session::gate;
@@ -102,6 +103,13 @@ impl Relay {
             return;
         }
         self.clients.flush(out);
+        if let Some(keys) = reply.strip_prefix(INVALIDATION) {
+            let login = link.login;
+            if let Some(client) = self.links.login(login).tracker() {
+                self.invalidate(client, Some(keys).filter(|keys| keys.starts_with(b"*")), out);
+            }
+            return;
+        }
         self.backends[link.front].check_health(link, reply, now, out);
         if link.subscriber().is_some() {
             return self.pubsub_reply(id, reply, now, out);
@@ -172,6 +180,14 @@ impl Relay {
         let needs_none = reply.starts_with(b"-ERR AUTH <password> called without any password");
         if !is_error(reply) || needs_none || self.links.get(id).is_some_and(Link::is_pinging) {
             return self.links.greeted(id, out);
+        }
+        let is_replica = |link: &Link| {
+            let deployment = self.backends[link.front].deployment();
+            deployment.is_some_and(|deployment| deployment.is_replica(link.server))
+        };
+        // The primary may accept the login, and gets the reads.
+        if self.links.get(id).is_some_and(is_replica) {
+            return self.lost(id, None, now, out);
         }
         // The handshake failed: all pending requests get its error.
         let Some(link) = self.links.remove(id, out) else { return };

@@ -121,6 +121,10 @@ impl Relay {
     pub(super) fn resume(&mut self, conn: ConnId, now: Now, out: &mut Out) {
         self.with_client(conn, now, out, |relay, cx| {
             if std::mem::take(&mut cx.client.waits) {
+                cx.client.is_blocked = false;
+                if !cx.client.invalidations.is_empty() {
+                    cx.out.queue(conn, &std::mem::take(&mut cx.client.invalidations));
+                }
                 cx.adjust_window();
                 if let Some(held) = cx.client.held.take() {
                     relay.dispatch_owned(held, cx);

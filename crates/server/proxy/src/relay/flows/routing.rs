@@ -11,7 +11,9 @@ use session::admission::TOO_MANY_CLIENTS;
 use std::collections::BTreeMap;
 use wire::command::{self, CommandId, flag};
 use wire::number;
+use wire::proxied::SLOT_CURSOR;
 use wire::request::{encode, put_count, put_word};
+use wire::slot::SLOTS;
 
 impl Relay {
     /// Sends a request to the owner of its shard, or queues it for retry if there is none.
@@ -33,6 +35,10 @@ impl Relay {
             let retry = Retry { id, cause: Cause::Unanswered, front, login, pending, bytes };
             return self.retries.add(retry, &mut self.backends, now);
         };
+        let is_first_try = pending.prefers_replica && pending.tries == 0 && pending.closes == 0;
+        let deployment = is_first_try.then(|| self.backends[front].deployment()).flatten();
+        let first =
+            deployment.and_then(|deployment| deployment.replica_of(first, now)).unwrap_or(first);
         // All requests of a client use the same connection, which preserves their order.
         let offset = match pending.recipient {
             Recipient::Client(id) if connections > 1 => id.client.conn.0 % connections,
@@ -44,7 +50,8 @@ impl Relay {
     /// Forwards a client's request, or a fragment of it.
     #[inline]
     fn forward(&mut self, id: RequestId, outgoing: &OutgoingRequest<'_>, cx: &mut Context<'_>) {
-        let pending = PendingRequest::new(Recipient::Client(id), outgoing, cx.now.mono);
+        let mut pending = PendingRequest::new(Recipient::Client(id), outgoing, cx.now.mono);
+        pending.prefers_replica = cx.client.reads_replicas;
         self.send(cx.client.front, cx.client.login, pending, outgoing.request, cx.now.mono, cx.out);
     }
 
@@ -216,7 +223,10 @@ impl Relay {
             return true;
         }
         match rules::merge_policy(spec) {
-            Some(MergePolicy::Info) => self.fan_out(MergePolicy::Info, &[shard], &outgoing, cx),
+            Some(MergePolicy::Info) => {
+                let shards = self.info_shards(cx.client.front, shard);
+                self.fan_out(MergePolicy::Info, &shards, &outgoing, cx);
+            }
             Some(_) if matches!(spec.id, CommandId::SlowlogGet | CommandId::CommandlogGet) => {
                 self.fan_out(rules::newest(args), &shards, &outgoing, cx);
             }
@@ -226,7 +236,20 @@ impl Relay {
         true
     }
 
-    fn fan_out(
+    /// The shards whose INFO is added up, beginning with the one that describes itself. A shard
+    /// that is down must not keep clients from connecting.
+    fn info_shards(&self, front: u16, first: u16) -> Vec<u16> {
+        let backend = &self.backends[front];
+        let answers = |shard: &u16| {
+            let owner = backend.deployment().zip(backend.owner(*shard));
+            owner.is_some_and(|(deployment, (server, _))| !deployment.is_failing(server))
+        };
+        let mut shards: Vec<u16> = backend.shards().into_iter().filter(answers).collect();
+        shards.sort_by_key(|shard| *shard != first);
+        if shards.is_empty() { vec![first] } else { shards }
+    }
+
+    pub(super) fn fan_out(
         &mut self,
         policy: MergePolicy,
         shards: &[u16],
@@ -240,8 +263,21 @@ impl Relay {
         }
     }
 
-    /// Forwards SCAN, which iterates over the servers in turn.
+    /// Forwards SCAN to the owner of the cursor's slot, which visits the slots in order. So the
+    /// cursor stays valid wherever they move.
+    fn scan_slots(&mut self, cursor: u64, args: &[&[u8]], cx: &mut Context<'_>) {
+        let word = [SLOT_CURSOR, cursor.to_string().as_bytes()].concat();
+        let mut request = Vec::new();
+        encode(&[&[args[0], &word], &args[2..]].concat(), &mut request);
+        let shard = (cursor % SLOTS as u64) as u16;
+        self.forward(cx.expect(), &OutgoingRequest { shard, writes: false, request: &request }, cx);
+    }
+
+    /// Forwards SCAN, which outside a deployment iterates over the servers in turn.
     fn scan(&mut self, cursor: u64, args: &[&[u8]], shards: &[u16], cx: &mut Context<'_>) {
+        if self.backends[cx.client.front].deployment().is_some() {
+            return self.scan_slots(cursor, args, cx);
+        }
         let (server, cursor) = ScanPosition::split(cursor, shards.len() as u64);
         // If there were more servers when the scan began, any one provides its last reply.
         let known = shards.get(server as usize);

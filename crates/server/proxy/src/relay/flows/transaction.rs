@@ -68,6 +68,8 @@ impl Relay {
             // Outside MULTI a blocking command would block a shared connection.
             if gate::demands(spec) & gate::QUEUED == 0
                 || spec.flags.has(flag::BLOCKING)
+                // The proxy rewrites this one.
+                || spec.id == CommandId::HimportSet
                 || transaction.append(Request { spec, args: &args, raw }, &context).is_err()
             {
                 return false;

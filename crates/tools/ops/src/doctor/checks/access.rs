@@ -52,8 +52,15 @@ fn users(report: &mut Report<'_>, servers: impl Iterator<Item = usize>) {
         findings.truncate(MAX_USERS);
         findings.push(format!("{rest} more users differ between these servers."));
     }
-    let remedy = "Users are not replicated. Run the same ACL SETUSER on every server, also on \
-                  replicas, and save it with ACL SAVE or CONFIG REWRITE.";
+    let shares_settings = |node: &survey::Node| {
+        node.reading().is_none_or(|reading| reading.info.field("deployment_settings").is_some())
+    };
+    let remedy = if deployment.is_declared() && deployment.nodes.iter().all(shares_settings) {
+        "Send ACL SETUSER or ACL DELUSER to a proxy port, which applies it to every server."
+    } else {
+        "Users are not replicated. Run the same ACL SETUSER on every server, also on replicas, and \
+         save it with ACL SAVE or CONFIG REWRITE."
+    };
     for finding in findings {
         report.add("acl", Severity::Warning, finding, remedy);
     }

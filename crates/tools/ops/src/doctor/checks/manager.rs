@@ -1,10 +1,58 @@
-//! What the manager of a deployment with the `deployment-*` directives is doing, or waiting for.
+//! What the manager of a deployment with the `deployment-*` directives is doing or waiting for,
+//! and whether the servers follow its settings.
 
 use super::{Report, Severity};
 use survey::Node;
 
-/// Reports the manager's sentence, or else that of the first server that has one.
 pub(super) fn check(report: &mut Report<'_>) {
+    step(report);
+    settings(report);
+}
+
+/// Reports the servers that do not follow the deployment's settings or its hash seed.
+fn settings(report: &mut Report<'_>) {
+    let nodes = &report.deployment.nodes;
+    let field = |node: usize, name| nodes[node].reading()?.info.field(name);
+    let version = |node: usize| nodes[node].reading()?.info.number("deployment_settings_version");
+    let latest = (0..nodes.len()).filter_map(version).max();
+    let behind: Vec<usize> = (0..nodes.len())
+        .filter(|node| version(*node).is_some() && version(*node) < latest)
+        .collect();
+    if !behind.is_empty() {
+        let message =
+            format!("The deployment's latest settings are missing on {}.", report.names(&behind));
+        let remedy = "If this persists, check that the servers reach each other, and have the \
+                      permission deployment|merge.";
+        report.add("settings", Severity::Warning, message, remedy);
+    }
+    for node in 0..nodes.len() {
+        let Some(names) = field(node, "deployment_settings_differing") else { continue };
+        let message =
+            format!("{} does not follow the deployment's setting of: {names}.", report.name(node));
+        let remedy = "Its files or a command on its client port have changed that. Send the \
+                      setting to a proxy port again, or remove it with DEPLOYMENT SETTINGS DROP.";
+        report.add("settings", Severity::Warning, message, remedy);
+    }
+    let own: Vec<usize> = (0..nodes.len())
+        .filter(|node| field(*node, "deployment_hash_seed") == Some("own"))
+        .collect();
+    if !own.is_empty() {
+        let message = format!(
+            "The keys on {} were loaded without the deployment's hash seed, so a SCAN across a \
+             failover can miss some.",
+            report.names(&own)
+        );
+        report.add(
+            "hash-seed",
+            Severity::Warning,
+            message,
+            "Restart these servers, one at a time.",
+        );
+    }
+}
+
+/// Reports the manager's sentence, or else that of the first server that has one.
+fn step(report: &mut Report<'_>) {
     let deployment = report.deployment;
     let readings =
         deployment.nodes.iter().filter_map(Node::reading).filter(|reading| reading.is_declared());

@@ -4,6 +4,7 @@
 use super::checks::{check_declared, check_identity, check_ready, describe};
 use super::plan::{Event, Plan};
 use super::pods::Site;
+use super::settings::check_settings;
 use crate::deployment::Outcome;
 use crate::lossless::Persistence;
 use crate::partitions::separate;
@@ -46,6 +47,7 @@ pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
             site.wait_until_lost_nodes_are_forgotten()?;
         }
     }
+    site.await_confirmed_change()?;
     if site.sets[1].is_founded() {
         site.settle(1)?;
     }
@@ -61,6 +63,7 @@ impl Site {
             self.advance_dns();
             check_identity(self)?;
             self.sets[0].progress.borrow().check()?;
+            self.sets[0].ledger.borrow().check()?;
         }
         Ok(())
     }
@@ -114,6 +117,7 @@ impl Site {
         self.wait_until("a counter takes no write", is_written)?;
         self.sets[set].progress.borrow_mut().is_hurried = false;
         self.wait(|site| check_declared(&site.sets[set], &site.world))?;
+        self.wait(|site| check_settings(&site.sets[set], &site.world))?;
         Ok(waited)
     }
 

@@ -68,6 +68,7 @@ impl Site {
         // Otherwise no write at all may be lost, and the history must stay linearizable.
         let may_lose_writes =
             fate == Fate::ReturnEarly || !outage.leaves_each_shard_a_copy(outage.stale);
+        self.sets[0].ledger.borrow_mut().suspend();
         self.begin_outage(&outage, may_lose_writes)?;
         if fate == Fate::ReplacedBefore {
             self.replace_servers(&outage.lost)?;
@@ -84,6 +85,7 @@ impl Site {
         self.settle(0)?;
         let set = &mut self.sets[0];
         set.is_recovering = false;
+        set.ledger.borrow_mut().resume();
         set.history.borrow_mut().restart(self.world.time());
         let floor = set.progress.borrow().floor;
         set.progress.borrow_mut().highest = floor;

@@ -2,6 +2,7 @@
 
 use super::client::{PodClient, Progress};
 use super::plan::Plan;
+use super::settings::{Ledger, SettingsClient};
 use crate::client;
 use crate::invariants::History;
 use crate::lossless::Persistence;
@@ -9,8 +10,8 @@ use crate::server::PORT;
 use crate::setup::{Console, new_node};
 use deployment::{Report, Shape};
 use machine::{Address, Event, Instant, Machine, Now, Out};
-use node::Node;
 use node::config::Config;
+use node::{Node, SharedSettings};
 use sim::{HostId, SimRng, World};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -51,6 +52,7 @@ pub(super) struct Set {
     pub(super) is_recovering: bool,
     pub(super) history: Rc<RefCell<History>>,
     pub(super) progress: Rc<RefCell<Progress>>,
+    pub(super) ledger: Rc<RefCell<Ledger>>,
 }
 
 impl Set {
@@ -75,6 +77,8 @@ pub(super) struct Pod {
     /// The server has been given up, so nothing is promised to its clients.
     pub(super) is_given_up: Rc<Cell<bool>>,
     node: NodeCell,
+    /// The settings file, which a server reads before its state machines start.
+    saved_settings: Rc<RefCell<Option<Vec<u8>>>>,
 }
 
 /// A running node, and the time of its last event.
@@ -149,6 +153,7 @@ impl Site {
                 is_recovering: false,
                 history,
                 progress: Rc::default(),
+                ledger: Rc::default(),
             }
         };
         // The operator keeps snapshots on further hosts.
@@ -246,6 +251,8 @@ impl Site {
             self.world.power_on(host);
         }
         let pod = &self.sets[set].pods[number];
+        let saved = self.world.file(host, &SharedSettings::file_name(PORT));
+        *pod.saved_settings.borrow_mut() = saved.map(Vec::from);
         let Some(process) = pod.process else { return self.install(set, number) };
         let mut machines = [&[process], &pod.clients[..]].concat();
         machines.retain(|machine| !self.world.is_alive(*machine));
@@ -255,14 +262,23 @@ impl Site {
     }
 
     fn install(&mut self, set: usize, number: usize) {
-        let (Set { name, pods, history, progress, .. }, world) =
+        let (Set { name, pods, history, progress, ledger, .. }, world) =
             (&mut self.sets[set], &mut self.world);
         let (pod, first) = (&mut pods[number], world.next_address().0);
         let [main, keeper, third] = [0, 1, 2].map(|offset| Address(first + offset));
         let (directives, shared) = (Rc::clone(&pod.directives), Rc::clone(&pod.node));
         let (is_cluster, hostname) = (self.plan.shape.is_cluster, format!("{name}-{number}"));
+        let saved = Rc::clone(&pod.saved_settings);
         pod.process = Some(world.start(pod.host, move |seed| {
-            let node = new_node(config(&directives), seed, third, (!is_cluster).then_some(third));
+            let mut config = config(&directives);
+            let settings = match &*saved.borrow() {
+                Some(content) => {
+                    SharedSettings::load(content, &mut config).expect("a whole file").0
+                }
+                None => SharedSettings::new(&config),
+            };
+            let node = new_node(config, seed, third, (!is_cluster).then_some(third))
+                .with_settings(settings);
             *shared.borrow_mut() =
                 Some((node.with_lease_keeper(keeper).with_hostname(&hostname), None));
             Box::new(SharedNode(Rc::clone(&shared)))
@@ -290,6 +306,19 @@ impl Site {
             let (server, pending) = (number, None);
             let client =
                 PodClient { history, progress, command, is_given_up, server, port, pending };
+            pod.clients.push(client::start(world, pod.host, client));
+        }
+        for makes_changes in [true, false].into_iter().filter(|_| set == 0) {
+            let port = if makes_changes && !is_cluster { PROXY_PORT } else { PORT };
+            let (ledger, is_given_up) = (Rc::clone(ledger), Rc::clone(&pod.is_given_up));
+            let client = SettingsClient {
+                ledger,
+                is_given_up,
+                server: number,
+                port,
+                makes_changes,
+                task: None,
+            };
             pod.clients.push(client::start(world, pod.host, client));
         }
         if self.plan.has_operator {

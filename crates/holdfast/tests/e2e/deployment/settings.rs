@@ -1,0 +1,282 @@
+//! CONFIG SET and ACL on a proxy port, which apply to the whole deployment.
+
+use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect, peers, query, tool};
+use rustix::process::Signal;
+use std::fs;
+use testkit::connection::Connection;
+use testkit::{Certificates, Outcome, Server, until, wait_until};
+
+/// A slow host is not replaced in the middle of a test.
+const PATIENT: &str = "lossless-lease 3000";
+
+/// Whether a user can read with this password.
+fn can_read(port: u16, login: &str) -> bool {
+    let replies = Connection::open(port)
+        .and_then(|mut connection| connection.pipeline(&[&format!("AUTH {login}"), "DBSIZE"]));
+    replies.is_ok_and(|replies| matches!(replies[..], [_, wire::value::Value::Integer(_)]))
+}
+
+#[track_caller]
+fn expect_error(port: u16, line: &str, text: &str) {
+    let has_text = |error: anyhow::Error| error.to_string().contains(text);
+    wait_until(&format!("'{text}' for {line}"), || {
+        let reply = query(port, line);
+        assert!(reply.is_err(), "{line}: {reply:?}");
+        reply.is_err_and(has_text)
+    });
+}
+
+fn doctor(port: u16) -> String {
+    let outcome = Outcome::of(&mut tool(&["doctor", &format!("127.0.0.1:{port}")]));
+    outcome.stdout.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+impl Deployment {
+    fn stop_all(&mut self) {
+        self.servers.iter().for_each(|server| server.process.signal(Signal::TERM));
+        for server in &mut self.servers {
+            server.process.wait();
+        }
+    }
+
+    fn signal(&self, indexes: &[usize], signal: Signal) {
+        for index in indexes {
+            self.servers[*index].process.signal(signal);
+        }
+    }
+
+    #[track_caller]
+    fn expect_everywhere(&self, line: &str, text: &str) {
+        self.servers.iter().for_each(|server| expect(server.port, line, text));
+    }
+}
+
+#[test]
+fn settings_outlast_a_failover_a_restart_of_all_and_a_replaced_server() {
+    let mut set = Deployment::start(3, "user old on >pw +@all\nappendonly yes\nappendfsync always");
+    expect(set.proxy(0), "CONFIG SET notify-keyspace-events KEA maxmemory 1gb", "OK");
+    expect(set.proxy(1), "ACL SETUSER app on >hidden ~* +@read", "OK");
+    expect(set.proxy(2), "ACL DELUSER old", "");
+    expect(set.proxy(0), "ACL SAVE", "OK");
+    let check = |set: &Deployment| {
+        set.settle();
+        for server in &set.servers {
+            expect(server.port, "CONFIG GET maxmemory", "1073741824");
+            wait_until("the new user works", || can_read(server.port, "app hidden"));
+            assert!(!can_read(server.port, "old pw"));
+        }
+    };
+    let old = set.primary();
+    set.servers[old].process.kill();
+    expect(set.proxy(old + 1), "CONFIG GET notify-keyspace-events", "AKE");
+    set.servers[old] = set.options(set.servers[old].port, "").start();
+    check(&set);
+    set.stop_all();
+    set.servers.iter_mut().for_each(Server::restart);
+    check(&set);
+
+    let events = query(set.first, "EVENTLOG GET 100").unwrap();
+    assert!(
+        events.contains("settings-changed") && events.contains("user app action set"),
+        "{events}"
+    );
+    let file = fs::read_to_string(set.servers[0].dir.file(&format!("settings-{}.conf", set.first)));
+    assert!(!(events + &file.unwrap() + &set.servers[0].dir.log()).contains("hidden"));
+    expect(set.proxy(0), "DEPLOYMENT SETTINGS LIST", "directive maxmemory value 1073741824");
+    expect(set.proxy(0), "DEPLOYMENT SETTINGS DROP ALL", "");
+    set.expect_everywhere("CONFIG GET maxmemory", "maxmemory 0");
+    set.expect_everywhere("ACL USERS", "default old");
+}
+
+#[test]
+fn a_server_that_was_away_never_accepts_a_revoked_password() {
+    let mut set = Deployment::start(3, "user app on >first &* +@all");
+    let away = set.with_role("replica")[0];
+    let (port, others) = (set.servers[away].port, [(away + 1) % 3, (away + 2) % 3]);
+    assert!(can_read(port, "app first"));
+    set.servers[away].process.kill();
+    expect(set.proxy(others[0]), "ACL SETUSER app resetpass >second", "OK");
+    expect_error(set.proxy(others[0]), "ACL SETUSER default >more -get", "does not answer");
+
+    set.signal(&others, Signal::STOP);
+    set.servers[away].respawn().unwrap();
+    expect(port, "INFO deployment", "deployment_ready:0");
+    let mut early = Connection::open(port).unwrap();
+    early.send(&["AUTH app first", "DBSIZE", "SUBSCRIBE news"]).unwrap();
+    let replies = [(); 3].map(|()| testkit::client::show(&early.reply().unwrap()));
+    assert!(replies[1].starts_with('-') && replies[2].contains("cannot verify"), "{replies:?}");
+    set.signal(&others, Signal::CONT);
+    wait_until("the new password works", || {
+        assert!(!can_read(port, "app first"));
+        can_read(port, "app second")
+    });
+    assert!(early.ask("PING").is_err(), "the session with the revoked password has ended");
+}
+
+#[test]
+fn a_deleted_user_cannot_administer_a_server_that_does_not_know_of_the_deletion() {
+    for loses_directory in [false, true] {
+        let mut set = Deployment::start(3, "user app on >pw ~* +@all");
+        let away = set.with_role("replica")[0];
+        let (port, others) = (set.servers[away].port, [(away + 1) % 3, (away + 2) % 3]);
+        set.servers[away].process.kill();
+        expect(set.proxy(others[0]), "ACL DELUSER app", "");
+        set.signal(&others, Signal::STOP);
+        if loses_directory {
+            set.servers[away] = set.options(port, "").start();
+        } else {
+            set.servers[away].respawn().unwrap();
+        }
+        expect(port, "INFO deployment", "does not answer");
+        let mut app = Connection::open(port).unwrap();
+        app.show("AUTH app pw").unwrap();
+        for line in [
+            "CONFIG GET requirepass",
+            "CONFIG SET requirepass mine",
+            "ACL SETUSER heir on nopass +@all",
+            "DEPLOYMENT SETTINGS TRUST",
+            "REPLICAOF 127.0.0.1 1",
+        ] {
+            assert!(app.show(line).unwrap().contains("cannot verify"), "{line}");
+        }
+        set.signal(&others, Signal::CONT);
+    }
+}
+
+#[test]
+fn a_change_without_a_majority_is_refused_and_changes_nothing() {
+    let mut set = Deployment::start(3, "");
+    let primary = set.primary();
+    let mut client = connect(set.servers[primary].port);
+    client.ok("DEPLOYMENT PROXIED");
+    (1..3).for_each(|step| set.servers[(primary + step) % 3].process.kill());
+    let reply = client.line("CONFIG SET maxmemory 1gb");
+    assert!(reply.contains("nothing has changed: no majority"), "{reply}");
+    assert!(client.line("CONFIG GET maxmemory").contains("maxmemory 0"));
+}
+
+#[test]
+fn local_directives_and_lockouts_are_refused_with_the_reason() {
+    let set = Deployment::start(3, PATIENT);
+    for (line, reason) in [
+        ("CONFIG SET maxmemory 1gb masterauth other", "applies to one server"),
+        ("CONFIG SET port 1", "an address or a path"),
+        ("CONFIG SET maxmemory many", "argument must be a memory value"),
+        ("CONFIG SET requirepass other", "would be locked out"),
+        ("CONFIG SET maxclients 2", "maxclients of at least"),
+        ("ACL SETUSER default off", "would be locked out"),
+        ("ACL SETUSER default -psync", "would be locked out"),
+        ("ACL SETUSER app +nonsense", "Unknown command or category"),
+        ("ACL DELUSER default", "cannot be removed"),
+        ("ACL LOAD", "file of one server"),
+    ] {
+        expect_error(set.proxy(0), line, reason);
+    }
+    let replies = connect(set.proxy(0)).lines(&["MULTI", "CONFIG SET maxmemory 1gb", "EXEC"]);
+    assert!(replies[2].contains("inside a transaction"), "{replies:?}");
+    set.expect_everywhere("INFO deployment", "deployment_settings:0");
+
+    // A server that would restart with the old password still needs it.
+    expect(set.proxy(0), "ACL SETUSER peer on >own +deployment +ping +psync +replconf", "OK");
+    set.configure(&["masteruser", "peer", "masterauth", "own"]);
+    expect_error(set.proxy(0), "CONFIG SET requirepass other", "would be locked out");
+    set.expect_everywhere("CONFIG REWRITE", "OK");
+    let mut admin = connect(set.proxy(0));
+    admin.repeat_until("CONFIG SET requirepass other", "+OK");
+    for server in &set.servers {
+        wait_until("the new password works", || can_read(server.port, "other"));
+        assert!(!can_read(server.port, PASSWORD));
+    }
+}
+
+#[test]
+fn a_changed_file_wins_and_doctor_names_the_servers_that_differ() {
+    let mut set = Deployment::start(3, "maxmemory 1gb");
+    expect(set.proxy(0), "CONFIG SET maxmemory 2gb timeout 900", "OK");
+    set.expect_everywhere("CONFIG GET timeout", "900");
+    assert!(!doctor(set.first).contains("setting"));
+    let [edited, local] = set.with_role("replica")[..] else { panic!("two replicas") };
+    expect(set.servers[local].port, "CONFIG SET timeout 800", "OK");
+    expect(set.servers[edited].port, "CONFIG REWRITE", "OK");
+    set.servers[edited].process.signal(Signal::TERM);
+    set.servers[edited].process.wait();
+    let path = set.servers[edited].config_file();
+    let text = fs::read_to_string(&path).unwrap();
+    assert!(!text.contains("timeout 900"), "{text}");
+    fs::write(&path, text + "\nmaxmemory 3gb\n").unwrap();
+    set.servers[edited].restart();
+    set.settle();
+    let port = set.servers[edited].port;
+    expect(port, "CONFIG GET maxmemory timeout", "maxmemory 3221225472 timeout 900");
+    expect(port, "DEPLOYMENT SETTINGS LIST", "value 2147483648 source file");
+    let report = doctor(set.first);
+    for (index, name) in [(edited, "maxmemory"), (local, "timeout")] {
+        let port = set.servers[index].port;
+        let text = format!("{port} does not follow the deployment's setting of: directive {name}.");
+        assert!(report.contains(&text), "{report}");
+    }
+    expect(set.proxy(0), "CONFIG SET maxmemory 2gb timeout 900", "OK");
+    set.expect_everywhere("CONFIG GET maxmemory timeout", "maxmemory 2147483648 timeout 900");
+}
+
+#[test]
+fn a_damaged_settings_file_is_replaced_from_the_other_servers() {
+    let mut set = Deployment::start(3, "user old on >pw +@all");
+    expect(set.proxy(0), "ACL DELUSER old", "");
+    let index = set.with_role("replica")[0];
+    let server = &mut set.servers[index];
+    let path = server.dir.file(&format!("settings-{}.conf", server.port));
+    let text = until("it is saved", || {
+        fs::read_to_string(&path).ok().filter(|text| text.contains("=old"))
+    });
+    server.process.kill();
+    fs::write(&path, text.replace("=old", "=odd")).unwrap();
+    server.restart();
+    server.dir.wait_for_log("its checksum is wrong");
+    assert!(!can_read(server.port, "old pw"));
+    expect(server.port, "DEPLOYMENT SETTINGS LIST", "user old");
+}
+
+#[test]
+fn a_cluster_gives_its_settings_and_scripts_to_a_new_shard() {
+    let mut cluster = Deployment::start(4, TWO_SHARDS);
+    expect(cluster.proxy(0), "ACL SETUSER app on >pw ~* +@all", "OK");
+    expect(cluster.proxy(3), "CONFIG SET maxmemory-policy allkeys-lru", "OK");
+    let name = until("it is loaded", || query(cluster.proxy(1), "SCRIPT LOAD return(7)").ok());
+    (0..2).for_each(|_| cluster.add(""));
+    cluster.configure(&["deployment-peers", &peers(cluster.first, 6), "deployment-shards", "3"]);
+    expect(cluster.first, "CLUSTER INFO", "cluster_size:3");
+    cluster.settle();
+    cluster.expect_everywhere("CONFIG GET maxmemory-policy", "allkeys-lru");
+    cluster.expect_everywhere(&format!("SCRIPT EXISTS {name}"), ":1");
+    cluster.expect_everywhere("INFO deployment", "deployment_hash_seed:shared");
+    wait_until("the user works", || can_read(cluster.proxy(5), "app pw"));
+    expect(cluster.proxy(4), "ACL DELUSER app", "");
+    assert!((0..6).all(|index| !can_read(cluster.proxy(index), "app pw")));
+}
+
+#[test]
+fn with_tls_a_client_has_the_user_of_its_certificate_and_not_that_of_the_proxy() {
+    let users =
+        "user node on ~* +@all -flushall\ntls-auth-clients-user CN\ntls-auth-clients optional";
+    let mut set = Deployment::declare(3, &format!("{users}\n{PATIENT}"));
+    for port in set.first..set.first + 3 {
+        set.servers.push(set.options(port, "").tls().start());
+    }
+    set.settle();
+    let port = set.proxy(set.with_role("replica")[0]);
+    let mut named = Connection::open_tls(port, &Certificates::shared()).unwrap();
+    assert_eq!(named.show("ACL WHOAMI").unwrap(), "node");
+    assert!(named.show("FLUSHALL").unwrap().starts_with("-NOPERM"));
+    assert_eq!(named.show("CONFIG SET maxmemory 1gb").unwrap(), "+OK");
+    set.expect_everywhere("CONFIG GET maxmemory", "1073741824");
+    assert_eq!(named.show("READONLY").unwrap(), "+OK");
+    wait_until("a replica gets a read", || {
+        named.show("STRLEN a").unwrap();
+        query(port - super::PROXY, "INFO commandstats").unwrap().contains("cmdstat_strlen")
+    });
+
+    let anonymous = Connection::open_tls_anonymously(port, Certificates::shared().ca());
+    let reply = anonymous.unwrap().show("GET a").unwrap();
+    assert!(reply.starts_with("-NOAUTH"), "{reply}");
+}

@@ -1,0 +1,128 @@
+//! What the reports of the members prove about the settings.
+//!
+//! A change is saved by a majority of the members, and by a majority of each shard's witnesses.
+//! So a server has every confirmed change if either majority has none that it lacks.
+
+use super::Stamp;
+use crate::observation::ClusterNode;
+use crate::report::Report;
+use crate::rule::Rule;
+use lossless::WitnessRef;
+use machine::{Instant, Span};
+use std::collections::BTreeMap;
+
+/// For how long a server trusts its users after it has compared them with a majority.
+pub(crate) const TRUST_TIME: Span = Span::secs(3);
+/// The fewest servers that a deployment has.
+const MIN_MEMBERS: usize = 3;
+
+/// The members as one server sees them.
+#[derive(Debug)]
+pub struct Quorum<'q> {
+    own: &'q Report,
+    /// By node ID: the report of each member that answers, and when it was requested.
+    answering: BTreeMap<&'q str, (&'q Report, Instant)>,
+    /// How many others there may be; `None` until all have answered or failed.
+    silent: Option<usize>,
+    /// No server of a shard answers, so its witnesses are unknown.
+    lacks_shard: bool,
+}
+
+impl<'q> Quorum<'q> {
+    /// `absent` counts the peers that are not among the `reports`.
+    pub(crate) fn new(
+        (own, now): (&'q Report, Instant),
+        reports: impl Iterator<Item = (&'q Report, Instant)>,
+        absent: Option<usize>,
+        cluster: &[ClusterNode],
+    ) -> Self {
+        let members =
+            reports.filter(|(peer, _)| own.shares_deployment(peer) && !peer.is_superseded);
+        let answering: BTreeMap<_, _> =
+            members.chain([(own, now)]).map(|seen| (seen.0.node.as_str(), seen)).collect();
+        let silent_nodes = cluster.iter().filter(|node| !answering.contains_key(node.id.as_str()));
+        let has_replica = |node: &ClusterNode| {
+            answering.values().any(|(member, _)| member.primary.as_ref() == Some(&node.id))
+        };
+        let lacks_shard = silent_nodes.clone().any(|node| node.has_slots && !has_replica(node));
+        let silent = absent.map(|absent| absent.max(silent_nodes.count()));
+        Quorum { own, answering, silent, lacks_shard }
+    }
+
+    /// The members that answer, including this server.
+    pub fn members(&self) -> impl Iterator<Item = &'q Report> + Clone {
+        self.answering.values().map(|(member, _)| *member)
+    }
+
+    /// Whether there may be a member that does not answer.
+    pub fn has_silent_member(&self) -> bool {
+        let answers =
+            |witness: &WitnessRef| self.members().any(|member| member.witness == Some(witness.id));
+        self.silent != Some(0) || !self.shards().all(|witnesses| witnesses.iter().all(answers))
+    }
+
+    /// The witnesses of each shard, according to its member with the latest record.
+    fn shards(&self) -> impl Iterator<Item = &'q [WitnessRef]> {
+        let mut copies: Vec<&Report> = self.members().filter(|copy| copy.shard.is_some()).collect();
+        copies.sort_by_key(|copy| (copy.term, copy.is_serving));
+        let latest: BTreeMap<_, _> = copies.into_iter().map(|copy| (copy.shard, copy)).collect();
+        latest.into_values().map(|copy| &copy.witnesses[..])
+    }
+
+    /// Since when a majority of `total` servers has been known to agree.
+    fn majority(&self, total: usize, agrees: impl Fn(&Report) -> bool) -> Option<Instant> {
+        let agreeing = self.answering.values().filter(|(member, _)| agrees(member));
+        let mut times: Vec<Instant> = agreeing.map(|(_, asked)| *asked).collect();
+        times.sort_unstable_by(|a, b| b.cmp(a));
+        times.get(total / 2).copied()
+    }
+
+    fn majority_of_members(&self, agrees: impl Fn(&Report) -> bool) -> Option<Instant> {
+        self.majority((self.answering.len() + self.silent?).max(MIN_MEMBERS), agrees)
+    }
+
+    fn majority_of(
+        &self,
+        witnesses: &[WitnessRef],
+        agrees: impl Fn(&Report) -> bool,
+    ) -> Option<Instant> {
+        let is_witness =
+            |member: &Report| witnesses.iter().any(|one| Some(one.id) == member.witness);
+        self.majority(witnesses.len(), |member| is_witness(member) && agrees(member))
+    }
+
+    /// The last time at which this server is known to have had every confirmed change.
+    pub(crate) fn verified_at(&self) -> Option<Instant> {
+        let own = self
+            .own
+            .settings
+            .filter(|_| self.own.deployment.is_some() && !self.own.is_superseded)?;
+        let agrees = |member: &Report| member.settings.is_none_or(|stamp| own.covers(stamp));
+        self.majority_of_members(agrees).max(self.majority_of(&self.own.witnesses, agrees))
+    }
+
+    /// Checks that every member that answers has applied this stamp, and the majorities have
+    /// saved it.
+    ///
+    /// # Errors
+    /// What is missing.
+    pub(crate) fn check_agreement(&self, stamp: Stamp) -> Result<(), String> {
+        if let Some(member) = self.members().find(|member| member.settings != Some(stamp)) {
+            let name = member.address.as_ref().map_or(member.node.clone(), ToString::to_string);
+            return Err(format!(
+                "{name} does not take it. The servers need the permission deployment|merge"
+            ));
+        }
+        let has_saved =
+            |member: &Report| member.saved_settings == stamp || !Rule::SavedByMajority.applies();
+        if self.majority_of_members(has_saved).is_none() {
+            Err("no majority of the servers answers and can write to its disk".into())
+        } else if self.lacks_shard {
+            Err("no server of one of the shards answers".into())
+        } else if self.shards().any(|witnesses| self.majority_of(witnesses, has_saved).is_none()) {
+            Err("no majority of a shard's witnesses answers and can write to its disk".into())
+        } else {
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Three servers that exchange settings when a test lets them.
+
+use super::quorum::{Quorum, TRUST_TIME};
+use super::*;
+use crate::report::Report;
+use crate::rule::{REMOVED, Rule};
+use lossless::DeploymentId;
+use machine::{Instant, Span};
+
+#[derive(Default)]
+struct Servers {
+    applied: [Settings; 3],
+    saved: [Settings; 3],
+    has_full_disks: bool,
+    now: Instant,
+}
+
+fn user(name: &str) -> Key {
+    Key::User(name.into())
+}
+
+fn entry(value: Option<&[u8]>, version: Version) -> Entry {
+    Entry { value: value.map(Vec::from), version, replaced: 0, replaced_here: Some(0) }
+}
+
+impl Servers {
+    /// The first of the servers `among` exchanges its settings with the others. Returns their
+    /// reports.
+    fn exchange(&mut self, among: &[usize]) -> Vec<Report> {
+        for &other in among {
+            let theirs = self.applied[other].clone();
+            self.applied[among[0]].merge(theirs);
+        }
+        let own = self.applied[among[0]].clone();
+        for &other in among {
+            self.applied[other].merge(own.clone());
+            if !self.has_full_disks {
+                self.saved[other] = self.applied[other].clone();
+            }
+        }
+        among.iter().map(|number| self.report(*number)).collect()
+    }
+
+    fn report(&self, number: usize) -> Report {
+        Report {
+            node: number.to_string(),
+            deployment: Some(DeploymentId(1)),
+            settings: Some(self.applied[number].stamp()),
+            saved_settings: self.saved[number].stamp(),
+            ..Report::default()
+        }
+    }
+
+    fn quorum<'r>(&self, reports: &'r [Report]) -> Quorum<'r> {
+        let peers = reports[1..].iter().map(|report| (report, self.now));
+        Quorum::new((&reports[0], self.now), peers, Some(3 - reports.len()), &[])
+    }
+
+    /// Deletes a user. Returns whether that is confirmed.
+    fn delete(&mut self, name: &str, nonce: u64, among: &[usize]) -> bool {
+        let mut proposal = Proposal::begin(&mut self.applied[among[0]], nonce, self.now);
+        let mut reports: Vec<Report> = among.iter().map(|number| self.report(*number)).collect();
+        loop {
+            let quorum = self.quorum(&reports);
+            let own = &mut self.applied[among[0]];
+            match proposal.advance(own, &quorum, self.now) {
+                Progress::Wait => self.now = self.now + Span::millis(10),
+                Progress::Write(version) => {
+                    own.write([(user(name), Some(entry(None, version)))]);
+                    proposal.on_written(true, self.now);
+                }
+                ended => return ended == Progress::Confirmed,
+            }
+            reports = self.exchange(among);
+        }
+    }
+
+    /// Whether a user is deleted once all servers have restarted and met.
+    fn is_deleted(&mut self, name: &str) -> bool {
+        self.applied = self.saved.clone();
+        self.exchange(&[0, 1, 2]);
+        self.applied.iter().all(|settings| settings.entries.contains_key(&user(name)))
+    }
+}
+
+/// Runs a scenario that returns whether the guarantee has held, with and without a rule.
+#[track_caller]
+fn needs(rule: Rule, scenario: impl Fn(&mut Servers) -> bool) {
+    assert!(scenario(&mut Servers::default()));
+    REMOVED.set(Some(rule));
+    assert!(!scenario(&mut Servers::default()), "{rule:?} is not needed");
+    REMOVED.set(None);
+}
+
+#[test]
+fn a_server_that_was_away_does_not_undo_a_confirmed_change() {
+    needs(Rule::ReserveFirst, |servers| {
+        assert!(servers.delete("first", 1, &[0, 1]));
+        assert!(!servers.delete("alone", 9, &[2]));
+        assert!(servers.delete("second", 2, &[2, 1]));
+        servers.is_deleted("first") && servers.is_deleted("second")
+    });
+}
+
+#[test]
+fn a_confirmed_change_survives_a_restart_of_all_servers() {
+    needs(Rule::SavedByMajority, |servers| {
+        servers.has_full_disks = true;
+        !servers.delete("app", 1, &[0, 1, 2]) || servers.is_deleted("app")
+    });
+}
+
+#[test]
+fn a_silent_server_has_stopped_trusting_its_users_when_a_revocation_is_confirmed() {
+    needs(Rule::OutlastTrust, |servers| {
+        let reports = servers.exchange(&[2, 0, 1]);
+        let verified = servers.quorum(&reports).verified_at().expect("all agree");
+        assert!(servers.delete("app", 1, &[0, 1]));
+        for among in [&[2][..], &[2, 1]] {
+            let reports: Vec<Report> = among.iter().map(|number| servers.report(*number)).collect();
+            assert_eq!(servers.quorum(&reports).verified_at(), None);
+        }
+        servers.now > verified + TRUST_TIME
+    });
+}
+
+#[test]
+fn only_the_latest_deleted_users_are_remembered_unless_a_file_has_them() {
+    let mut settings = Settings::default();
+    for number in 0..MAX_DELETED + 10 {
+        let deleted = entry(None, settings.reserve(1));
+        let entry = Entry { replaced: u64::from(number == 0), ..deleted };
+        settings.write([(user(&number.to_string()), Some(entry))]);
+    }
+    let has = |name: &str| settings.entries.contains_key(&user(name));
+    assert_eq!((settings.entries.len(), has("0"), has("9"), has("10")), (1001, true, false, true));
+}
+
+#[test]
+fn any_bytes_survive_the_text_form_and_a_truncation_is_noticed() {
+    let mut settings = Settings::default();
+    settings.begin("a seed".into(), 5);
+    let version = settings.reserve(0xab);
+    settings.write([
+        (Key::Directive("save".into()), Some(entry(Some(b""), version))),
+        (Key::User(b"#\xff%".into()), Some(entry(Some(b"on ~a\r\nversion 9-9 9-9"), version))),
+        (user("deleted"), Some(entry(None, version))),
+    ]);
+    let text = settings.to_string();
+    assert_eq!(Settings::parse(text.as_bytes()), Ok(settings));
+    assert!((0..text.len() - 3).all(|len| Settings::parse(&text.as_bytes()[..len]).is_err()));
+}

@@ -1,0 +1,147 @@
+//! The text form of the settings, for their file and for DEPLOYMENT MERGE.
+
+use super::{Entry, Key, Settings, Stamp, Version};
+use lossless::entries;
+use std::fmt::{self, Write};
+
+const DELETED: &str = "deleted";
+
+/// Makes any bytes one word of printable ASCII, by `%XX`.
+pub fn escape(bytes: &[u8]) -> String {
+    let mut word = String::with_capacity(bytes.len());
+    for &byte in bytes {
+        if byte.is_ascii_graphic() && !b"%,".contains(&byte) {
+            word.push(char::from(byte));
+        } else {
+            // Writing to a string cannot fail.
+            let _ = write!(word, "%{byte:02X}");
+        }
+    }
+    word
+}
+
+pub(crate) fn unescape(word: &str) -> Option<Vec<u8>> {
+    let mut parts = word.split('%');
+    let mut bytes = parts.next()?.as_bytes().to_vec();
+    for part in parts {
+        let (digits, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(digits, 16).ok()?);
+        bytes.extend_from_slice(rest.as_bytes());
+    }
+    Some(bytes)
+}
+
+fn hexadecimal(word: &str) -> Option<u64> {
+    u64::from_str_radix(word, 16).ok()
+}
+
+/// A name or a value. The `=` makes an empty one a word.
+fn text(word: &str) -> Option<Vec<u8>> {
+    unescape(word.strip_prefix('=')?)
+}
+
+impl Version {
+    fn parse(word: &str) -> Option<Self> {
+        let (number, nonce) = word.split_once('-')?;
+        Some(Version { number: number.parse().ok()?, nonce: hexadecimal(nonce)? })
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{:x}", self.number, self.nonce)
+    }
+}
+
+impl Stamp {
+    pub(crate) fn parse(words: &str) -> Option<Self> {
+        let (version, reserved) = words.split_once(char::is_whitespace)?;
+        Some(Stamp {
+            version: Version::parse(version)?,
+            reserved: Version::parse(reserved.trim())?,
+        })
+    }
+}
+
+impl fmt::Display for Stamp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.version, self.reserved)
+    }
+}
+
+impl Key {
+    /// `directive` or `user`.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Key::Directive(_) => "directive",
+            Key::User(_) => "user",
+        }
+    }
+
+    /// The name of the directive or the user.
+    pub fn name(&self) -> &[u8] {
+        match self {
+            Key::Directive(name) => name.as_bytes(),
+            Key::User(name) => name,
+        }
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.kind(), escape(self.name()))
+    }
+}
+
+impl Settings {
+    /// Parses the text form. Lines of later releases are ignored.
+    ///
+    /// # Errors
+    /// Why the text is damaged.
+    pub fn parse(content: &[u8]) -> Result<Self, String> {
+        let (mut settings, mut is_complete) = (Settings::default(), false);
+        for line in entries::read(content)? {
+            settings.read_line(&line.keyword, &line.rest).ok_or_else(|| line.invalid())?;
+            is_complete = line.keyword == "version";
+        }
+        if is_complete { Ok(settings) } else { Err("it does not end with a version".into()) }
+    }
+
+    fn read_line(&mut self, keyword: &str, rest: &str) -> Option<()> {
+        match (keyword, &rest.split_whitespace().collect::<Vec<_>>()[..]) {
+            ("version", _) => self.stamp = Stamp::parse(rest)?,
+            ("hash-seed", [seed]) => self.hash_seed = String::from_utf8(text(seed)?).ok()?,
+            ("directive" | "user", &[name, version, replaced, replaced_here, value]) => {
+                let key = match keyword {
+                    "user" => Key::User(text(name)?),
+                    _ => Key::Directive(String::from_utf8(text(name)?).ok()?),
+                };
+                let is_deleted = value.eq_ignore_ascii_case(DELETED);
+                let entry = Entry {
+                    value: if is_deleted { None } else { Some(text(value)?) },
+                    version: Version::parse(version)?,
+                    replaced: hexadecimal(replaced)?,
+                    replaced_here: Some(hexadecimal(replaced_here)?),
+                };
+                self.entries.insert(key, entry);
+            }
+            ("hash-seed" | "directive" | "user", _) => return None,
+            _ => {}
+        }
+        Some(())
+    }
+}
+
+impl fmt::Display for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "hash-seed ={}", escape(self.hash_seed.as_bytes()))?;
+        for (key, Entry { value, version, replaced, replaced_here }) in &self.entries {
+            let (kind, name) = (key.kind(), escape(key.name()));
+            let here = replaced_here.unwrap_or(*replaced);
+            let value =
+                value.as_ref().map_or(DELETED.into(), |value| format!("={}", escape(value)));
+            writeln!(f, "{kind} ={name} {version} {replaced:x} {here:x} {value}")?;
+        }
+        writeln!(f, "version {}", self.stamp)
+    }
+}

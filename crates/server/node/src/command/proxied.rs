@@ -1,0 +1,194 @@
+//! The commands with which a deployment behaves as one server: DEPLOYMENT PROXIED, LOGIN, MERGE
+//! and SETTINGS, and CONFIG SET and ACL on a proxy port.
+
+use crate::node::Node;
+use crate::request::RequestContext;
+use crate::shared_settings::Edit;
+use deployment::Settings;
+use machine::ClientCertificate;
+use session::{Awaited, Session};
+use wire::command::CommandId;
+use wire::reply::Reply;
+
+const SYNTAX: &str = "ERR syntax error";
+const NOT_SHARED: &str = "ERR This server shares no settings. It is in no deployment, or a member \
+    runs an earlier release";
+const IN_TRANSACTION: &str = "ERR The settings of a deployment cannot change inside a transaction";
+const LOAD_IS_LOCAL: &str = "ERR ACL LOAD reads the file of one server. Send it to the client port \
+    of each server";
+
+impl Node {
+    /// Runs a subcommand of DEPLOYMENT.
+    pub(super) fn deployment_command(
+        &mut self,
+        id: CommandId,
+        words: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let result = match id {
+            CommandId::DeploymentReport => return self.deployment_report(words, session, cx),
+            CommandId::DeploymentOrder => return self.deployment_order(words, session, cx),
+            CommandId::DeploymentProxied => self.mark_proxied(words, session, cx),
+            CommandId::DeploymentLogin => self.log_in_for_proxy(words, session, cx),
+            CommandId::DeploymentMerge => self.exchange_settings(words, session, cx),
+            _ => self.settings_command(words, session, cx),
+        };
+        if let Err(error) = result {
+            Reply::new(cx.buffer, session.protocol).error(error);
+        }
+    }
+
+    /// `DEPLOYMENT PROXIED [OFF | READONLY | NOUSER] ...`.
+    fn mark_proxied(
+        &mut self,
+        words: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) -> Result<(), &'static str> {
+        let has =
+            |option: &str| words.iter().any(|word| word.eq_ignore_ascii_case(option.as_bytes()));
+        let options @ [is_off, reads, has_no_user] = ["off", "readonly", "nouser"].map(has);
+        if options.iter().filter(|is_given| **is_given).count() != words.len() {
+            return Err(SYNTAX);
+        }
+        session.modes.is_proxied = !is_off;
+        session.modes.is_relayed = !is_off && self.clustering.is_some();
+        session.modes.needs_in_sync = reads;
+        session.modes.readonly |= reads;
+        session.set_gates();
+        // The user that the proxy's own certificate names is not the client's.
+        if has_no_user {
+            session.log_out(self.config.admission.acl.default_user());
+            self.note_login(session, cx.now);
+        }
+        Reply::new(cx.buffer, session.protocol).ok();
+        Ok(())
+    }
+
+    /// `DEPLOYMENT LOGIN common-name [uri ...]`.
+    fn log_in_for_proxy(
+        &mut self,
+        words: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) -> Result<(), &'static str> {
+        if !self.lossless.mode().is_declared() {
+            return Err(NOT_SHARED);
+        }
+        let mut names = words.iter().map(|word| String::from_utf8_lossy(word).into_owned());
+        let common_name = names.next().filter(|name| !name.is_empty());
+        let (admission, uris) = (&self.config.admission, names.collect());
+        session.log_out(admission.acl.default_user());
+        if !admission.log_in_by_certificate(ClientCertificate { common_name, uris }, session) {
+            self.sessions.unmatched_certificates += 1;
+        }
+        self.note_login(session, cx.now);
+        Reply::new(cx.buffer, session.protocol).ok();
+        Ok(())
+    }
+
+    /// `DEPLOYMENT MERGE deployment-id settings`.
+    fn exchange_settings(
+        &mut self,
+        words: &[&[u8]],
+        session: &Session,
+        cx: &mut RequestContext<'_>,
+    ) -> Result<(), &'static str> {
+        let deployment =
+            self.lossless.membership().map(|membership| membership.deployment.to_string());
+        if deployment.is_none_or(|id| id.as_bytes() != words[0]) || self.is_superseded() {
+            return Err("ERR This server is not a member of that deployment");
+        }
+        let settings = Some(words[1]).filter(|text| text.len() <= Settings::MAX_LEN);
+        let settings = settings.and_then(|text| Settings::parse(text).ok()).ok_or(SYNTAX)?;
+        // A revoked user must not restore itself. This server reads the sender's settings instead.
+        if !self.doubts(session, cx.now) {
+            self.merge_settings(settings);
+        }
+        Reply::new(cx.buffer, session.protocol).bulk(self.shared.get().to_string().as_bytes());
+        Ok(())
+    }
+
+    /// `DEPLOYMENT SETTINGS LIST | DROP ... | TRUST`.
+    fn settings_command(
+        &mut self,
+        words: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) -> Result<(), &'static str> {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        match (words[0].to_ascii_lowercase().as_slice(), &words[1..]) {
+            (b"list", []) => {
+                reply.array(self.shared.get().entries().len());
+                for (key, entry, source) in self.shared.list(&self.config) {
+                    reply.map(3);
+                    reply.field(key.kind()).bulk(key.name());
+                    match &entry.value {
+                        Some(value) => reply.field("value").bulk(value),
+                        None => reply.field("value").null(),
+                    }
+                    reply.field("source").bulk(source.as_bytes());
+                }
+            }
+            (b"trust", []) => {
+                self.verification.set_trusted(true);
+                reply.ok();
+            }
+            (b"drop", _) if !self.shares_settings(cx.now) => return Err(NOT_SHARED),
+            (b"drop", names) => self.begin_edit(Edit::of_drop(names).ok_or(SYNTAX)?, session, cx),
+            _ => {
+                return Err("ERR DEPLOYMENT SETTINGS takes LIST, DROP DIRECTIVE name ..., \
+                     DROP USER name ..., DROP ALL or TRUST");
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs a command that a proxy port applies to the whole deployment. Returns whether it is one.
+    pub(super) fn run_for_deployment(
+        &mut self,
+        id: CommandId,
+        args: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) -> bool {
+        use CommandId::{AclDeluser, AclLoad, AclSave, AclSetuser, ConfigSet};
+        let is_setting = matches!(id, ConfigSet | AclSetuser | AclDeluser | AclLoad | AclSave);
+        if !is_setting || !session.modes.is_proxied {
+            return false;
+        }
+        let edit = match id {
+            // A cluster's proxy sends these to one node only, and relies on shared settings.
+            _ if !self.shares_settings(cx.now) && session.modes.is_relayed => {
+                Err(NOT_SHARED.into())
+            }
+            _ if !self.shares_settings(cx.now) => return false,
+            // Every change has been saved before its reply.
+            AclSave => {
+                Reply::new(cx.buffer, session.protocol).ok();
+                return true;
+            }
+            AclLoad => Err(LOAD_IS_LOCAL.into()),
+            _ if session.transaction.running.is_some() => Err(IN_TRANSACTION.into()),
+            ConfigSet => self
+                .parse_config_set(&args[2..], session)
+                .and_then(|(_, changes)| Edit::of_directives(changes)),
+            _ => Ok(Edit::Users(id, args[2..].iter().map(|word| word.to_vec()).collect())),
+        };
+        match edit {
+            Ok(edit) => self.begin_edit(edit, session, cx),
+            Err(error) => Reply::new(cx.buffer, session.protocol).error(&error),
+        }
+        true
+    }
+
+    fn begin_edit(&mut self, edit: Edit, session: &mut Session, cx: &mut RequestContext<'_>) {
+        if let Err(error) = edit.check(&self.shared, &self.config) {
+            return cx.buffer.extend_from_slice(&error);
+        }
+        session.waiting.begin(Awaited::Settings);
+        self.changes.push(session.conn, edit);
+        self.manager.wake();
+    }
+}

@@ -1,0 +1,193 @@
+//! The deployment's settings: merging, applying and changing them, and the hash seed.
+
+use crate::hash_seed;
+use crate::node::Node;
+use crate::shared_settings::Applied;
+use deployment::{ClusterNode, Key, Report, Settings};
+use machine::{ConnId, Level, Now, Out};
+use session::event_log::Entry;
+use session::{Awaited, gate};
+
+/// The most events for one change. A new server gets all settings at once.
+const MAX_EVENTS: usize = 20;
+
+impl Node {
+    /// Whether commands on a proxy port apply to the whole deployment. They do not while a member
+    /// is of a release that would ignore them.
+    pub(crate) fn shares_settings(&self, now: Now) -> bool {
+        let is_older = |manager: &Report| manager.settings.is_none() || manager.has_older_peers;
+        self.is_member()
+            && self.shared.get().hash_seed().is_some()
+            && !self.has_older_peers()
+            && !self.manager.announced(now.mono).is_some_and(is_older)
+    }
+
+    /// See [`Report::has_older_peers`].
+    pub(super) fn has_older_peers(&self) -> bool {
+        let mut peers = self.manager.reports().map(|(_, peer)| peer);
+        peers.any(|peer| peer.settings.is_none() && peer.name == self.config.deployment.name)
+    }
+
+    /// Creates the first version of the settings, with this server's hash seed.
+    pub(crate) fn begin_settings(&mut self) {
+        if self.shared.get().hash_seed().is_none() && !self.has_older_peers() {
+            let (seed, nonce) = (self.hash_seed().to_owned(), self.random.number());
+            self.shared.change(|settings| settings.begin(seed, nonce));
+            self.manager.wake();
+        }
+    }
+
+    /// Begins the settings of a deployment that an earlier release has founded.
+    pub(super) fn begin_settings_after_upgrade(
+        &mut self,
+        own: &Report,
+        cluster: &[ClusterNode],
+        now: Now,
+    ) {
+        if own.is_leader && self.shared.get().hash_seed().is_none() {
+            let quorum = self.manager.quorum(own, cluster, now.mono);
+            if !quorum.has_silent_member()
+                && quorum.members().all(|member| member.settings == own.settings)
+            {
+                self.begin_settings();
+            }
+        }
+    }
+
+    /// Takes what is later in a member's settings.
+    pub(crate) fn merge_settings(&mut self, settings: Settings) {
+        if self.is_member() && !self.is_superseded() {
+            self.shared.merge(settings);
+            self.manager.wake();
+        }
+    }
+
+    /// Applies and saves what has changed.
+    pub(crate) fn apply_settings(&mut self, now: Now, out: &mut Out) {
+        self.shared.save(now.mono, out);
+        if !self.shared.needs_applying() {
+            return;
+        }
+        let mut config = self.config.clone();
+        let changes = self.shared.apply(&mut config, self.may_replace_dataset());
+        if changes.is_empty() {
+            return;
+        }
+        let possible = u32::try_from(config.clients.possible).unwrap_or(u32::MAX);
+        let limit = possible.max(self.config.admission.max_clients);
+        config.admission.max_clients = config.admission.max_clients.min(limit);
+        self.apply_config(config, out);
+        self.apply_users(None, out);
+        // These may have authenticated with a password that had been revoked by then.
+        let users: Vec<&[u8]> = changes
+            .iter()
+            .filter(|change| matches!(change.key, Key::User(_)))
+            .map(|change| change.key.name())
+            .collect();
+        let unverified = self.sessions.iter().filter(|session| {
+            session.closed_gates & gate::VERIFIED != 0 && users.contains(&session.user().name())
+        });
+        for conn in unverified.map(|session| session.conn).collect::<Vec<ConnId>>() {
+            self.disconnect_user(conn, out);
+        }
+        self.record_settings(&changes, now, out);
+    }
+
+    fn record_settings(&mut self, changes: &[Applied], now: Now, out: &mut Out) {
+        let version = self.shared.get().stamp().version.number;
+        for warning in changes.iter().filter_map(Applied::warning) {
+            out.log(Level::Warning, format_args!("{warning}"));
+        }
+        let made = changes.iter().filter(|change| change.error.is_none());
+        for Applied { key, action, .. } in made.take(MAX_EVENTS) {
+            out.log(
+                Level::Notice,
+                format_args!("Deployment settings, version {version}: {key} {action}"),
+            );
+            let directive =
+                if let Key::Directive(name) = key { crate::config::find(name) } else { None };
+            let value = directive.map(|directive| self.config.value(directive));
+            let entry = Entry::new("settings-changed", now)
+                .with("version", version)
+                .with(key.kind(), String::from_utf8_lossy(key.name()))
+                .with("action", action)
+                .with_some("value", value.as_deref().map(String::from_utf8_lossy));
+            self.event_log.record(entry);
+        }
+        self.save_history(now, out);
+    }
+
+    /// Advances the changes that clients wait for.
+    pub(super) fn advance_changes(
+        &mut self,
+        own: &Report,
+        cluster: &[ClusterNode],
+        now: Now,
+        out: &mut Out,
+    ) {
+        if self.changes.is_empty() {
+            return;
+        } else if !self.is_member() || self.is_superseded() {
+            return self.abandon_changes(out);
+        }
+        let (before, nonce) = (self.shared.get().stamp(), self.random.number());
+        let quorum = self.manager.quorum(own, cluster, now.mono);
+        let answers =
+            self.changes.advance((&mut self.shared, &self.config), &quorum, nonce, now.mono);
+        if self.shared.get().stamp() != before || !answers.is_empty() {
+            self.manager.wake();
+        }
+        self.answer_changes(answers, out);
+    }
+
+    /// Fails the pending changes, because this server is no longer a member.
+    pub(super) fn abandon_changes(&mut self, out: &mut Out) {
+        let why = "ERR This server has left its deployment. The change may have taken effect";
+        let answers = self.changes.fail(why, true);
+        self.answer_changes(answers, out);
+    }
+
+    fn answer_changes(&mut self, answers: Vec<(Option<ConnId>, Vec<u8>)>, out: &mut Out) {
+        for (conn, reply) in answers {
+            let Some(conn) = conn else { continue };
+            self.sessions.reply_deferred(conn, Awaited::Settings, &reply, out);
+            // The client has deleted its own user.
+            if self.sessions.get(conn).is_some_and(|session| session.closing) {
+                out.close_after_flush(conn);
+            }
+        }
+    }
+}
+
+/// The hash seed.
+impl Node {
+    /// The seed that the keyspace should have.
+    fn hash_seed(&self) -> &str {
+        let configured = Some(self.config.hash_seed.as_str()).filter(|seed| !seed.is_empty());
+        configured.or(self.shared.get().hash_seed()).unwrap_or(self.member.hash_seed())
+    }
+
+    /// Whether a cursor of this server is valid on the others.
+    pub(super) fn has_shared_hash_seed(&self) -> bool {
+        let is_shared =
+            !self.config.hash_seed.is_empty() || self.shared.get().hash_seed().is_some();
+        is_shared && self.data.keyspace.hasher() == hash_seed::hasher(self.hash_seed())
+    }
+
+    /// Gives the keyspace that seed, if nothing depends on its present one. A server with keys
+    /// takes it at its next restart or full sync.
+    pub(crate) fn follow_hash_seed(&mut self) {
+        let hasher = hash_seed::hasher(self.hash_seed());
+        if hasher != self.data.keyspace.hasher()
+            && self.data.keyspace.is_empty()
+            && !self.files.is_loading()
+            && self.primary_link.diskless_load_state().is_none()
+            && !self.is_migrating_slots()
+            && self.sessions.iter().all(|session| session.transaction.watched.is_empty())
+        {
+            self.data.keyspace.set_hasher(hasher);
+            // The last writes are known by the hashes of their keys.
+            self.held.record_change();
+        }
+    }
+}

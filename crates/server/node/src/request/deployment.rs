@@ -1,0 +1,208 @@
+//! What a member of a deployment checks before a request: whether it may trust the client's user,
+//! whether it may answer a proxy's read, and which slots a proxy's SCAN may visit.
+
+use super::admit::CommandRejection;
+use super::{Call, RequestContext};
+use crate::node::Node;
+use crate::shared_settings::is_own_user;
+use machine::{Now, Out};
+use session::acl::DEFAULT_USER;
+use session::{Awaited, Session, gate};
+use store::command::Request;
+use wire::command::{Command, CommandId, Group};
+use wire::proxied::{NOT_IN_SYNC, SLOT_CURSOR, UNVERIFIED_USERS};
+use wire::slot::SLOTS;
+
+/// The user as which a request authenticates, if it does.
+fn login_user<'a>(id: CommandId, args: &[&'a [u8]]) -> Option<&'a [u8]> {
+    match (id, args) {
+        (CommandId::Auth, [_, _]) => Some(DEFAULT_USER),
+        (CommandId::Auth, [_, user, _]) => Some(user),
+        (CommandId::Hello, _) => args
+            .windows(3)
+            .rfind(|words| words[0].eq_ignore_ascii_case(b"auth"))
+            .map(|words| words[1]),
+        _ => None,
+    }
+}
+
+/// Whether a request is needed to verify the users, or to find out why that fails.
+fn is_diagnostic(spec: &Command, args: &[&[u8]]) -> bool {
+    use CommandId as Id;
+    matches!(spec.id, Id::Auth | Id::Hello | Id::Reset | Id::Quit | Id::Ping | Id::Info | Id::Role)
+        || matches!(spec.id, Id::DeploymentReport | Id::DeploymentMerge | Id::DeploymentProxied)
+        || spec.id == Id::Replconf && lossless::is_witness_request(args)
+}
+
+/// Whether a command is one that clients and tools send first, and reveals no data or secret.
+fn is_discovery(spec: &Command) -> bool {
+    use CommandId as Id;
+    matches!(spec.id, Id::ClientSetname | Id::ClientSetinfo | Id::Select | Id::EventlogGet)
+        || matches!(spec.id, Id::ClusterInfo | Id::ClusterNodes | Id::ClusterGetslotmigrations)
+        || matches!(spec.id, Id::ClusterSlots | Id::ClusterShards | Id::ClusterMyid)
+        || spec.group == Group::Sentinel && spec.id != Id::SentinelFailover
+}
+
+/// Whether a command is needed to end an outage in which no majority answers.
+fn is_recovery(spec: &Command) -> bool {
+    use CommandId as Id;
+    matches!(spec.id, Id::LosslessRecover | Id::LosslessTakeover | Id::LosslessForget)
+        || matches!(spec.id, Id::ClusterForget | Id::ClusterFailover | Id::Shutdown)
+}
+
+/// Users.
+impl Node {
+    /// Whether this server has every revocation that its deployment has confirmed.
+    fn has_current_users(&self, now: Now) -> bool {
+        !self.lossless.mode().is_declared() || self.manager.is_verified(now.mono)
+    }
+
+    /// The same, or there is no deployment yet that could have revoked anything.
+    fn trusts_users(&self, now: Now) -> bool {
+        let has_other_users = || {
+            let name = &self.config.deployment.name;
+            self.shared.get().has_users()
+                || !self.manager.reaches_most_peers()
+                || self
+                    .manager
+                    .reports()
+                    .any(|(_, peer)| peer.overrides_users && peer.name == *name)
+        };
+        self.has_current_users(now)
+            || self.verification.is_trusted()
+            || !self.is_member() && (self.serves_until_adopted() || !has_other_users())
+    }
+
+    /// Whether the session's user may have been revoked without this server's knowledge.
+    pub(crate) fn doubts(&self, session: &Session, now: Now) -> bool {
+        session.closed_gates & gate::VERIFIED != 0 && !self.trusts_users(now)
+    }
+
+    /// Whether such a session is refused a request. As long as no user is known to be overridden,
+    /// any operator can still recover the deployment.
+    pub(super) fn refuses_unverified(&self, spec: &Command, args: &[&[u8]]) -> bool {
+        let is_needed = is_discovery(spec) || is_recovery(spec) && self.is_member();
+        !is_diagnostic(spec, args) && (!is_needed || self.shared.may_override_users())
+    }
+
+    /// A session has got its user.
+    pub(crate) fn note_login(&mut self, session: &mut Session, now: Now) {
+        let is_unverified = !self.has_current_users(now)
+            && session.is_authenticated()
+            && !is_own_user(&self.config, session.user().name());
+        session.set_closed(gate::VERIFIED, is_unverified);
+        if is_unverified {
+            self.verification.add_session();
+        }
+    }
+
+    /// Accepts the sessions that have authenticated meanwhile, once the users are current. Those
+    /// whose user has changed are disconnected by then.
+    pub(crate) fn verify_sessions(&mut self, now: Now) {
+        if self.has_current_users(now) && self.verification.on_verified() {
+            for session in self.sessions.iter_mut() {
+                session.set_closed(gate::VERIFIED, false);
+            }
+        }
+    }
+
+    /// Runs the requests that have waited for that, or for too long.
+    #[inline]
+    pub(crate) fn run_verified(&mut self, now: Now, out: &mut Out) {
+        let deadline = self.verification.deadline();
+        if deadline.is_some_and(|deadline| deadline <= now.mono || self.trusts_users(now)) {
+            for held in self.verification.take_waiting() {
+                self.run_held(&held, Awaited::Verification, now, out);
+            }
+        }
+    }
+
+    /// Postpones or rejects a request that this member may not run now. Returns whether it did.
+    pub(super) fn hold_for_deployment(
+        &mut self,
+        spec: &'static Command,
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) -> bool {
+        let (args, now) = (call.request.args, cx.now);
+        let is_doubted = !is_diagnostic(spec, args) && self.doubts(session, now);
+        let is_early_login = login_user(spec.id, args)
+            .is_some_and(|user| !self.trusts_users(now) && !is_own_user(&self.config, user));
+        if (is_doubted || is_early_login)
+            && self.scripting.paused().is_none()
+            && self.verification.may_wait(now.mono)
+        {
+            let held = self.keep(spec, session, call, Awaited::Verification);
+            self.verification.postpone(held);
+            self.manager.wake();
+            return true;
+        }
+        let error = if is_doubted && self.refuses_unverified(spec, args) {
+            UNVERIFIED_USERS
+        } else if session.modes.needs_in_sync
+            && self.specs[spec.id as usize].demands & (gate::DATA | gate::KEYSPACE) != 0
+            && self.role.is_replicating()
+            && !self.is_in_sync_replica(now.mono)
+        {
+            NOT_IN_SYNC
+        } else {
+            return false;
+        };
+        self.refuse(session, call, &CommandRejection::Error(error.into()), cx);
+        true
+    }
+}
+
+/// SCAN in the order of the slots.
+impl Node {
+    /// The cursor of a SCAN that visits the slots in order, if the request is one.
+    pub(super) fn slot_cursor<'a>(&self, spec: &Command, args: &[&'a [u8]]) -> Option<&'a [u8]> {
+        let is_scan = spec.id == CommandId::Scan && self.clustering.is_some();
+        args.get(1).filter(|_| is_scan)?.strip_prefix(SLOT_CURSOR)
+    }
+
+    /// The last slot of the run that begins with the cursor's, and of which this node has all keys.
+    ///
+    /// # Errors
+    /// The redirect to the slot's owner, or a transient error.
+    pub(super) fn last_scanned_slot(
+        &self,
+        cursor: &[u8],
+        session: &Session,
+    ) -> Result<u16, CommandRejection> {
+        let cursor = wire::number::parse_u64(cursor).zip(self.clustering.as_ref());
+        let invalid = || CommandRejection::Error("ERR invalid cursor".into());
+        let (cursor, clustering) = cursor.ok_or_else(invalid)?;
+        let first = (cursor % SLOTS as u64) as u16;
+        let is_whole = |slot: &u16| {
+            clustering.topology().is_some_and(|topology| topology.is_mine(*slot))
+                && !self.data.keyspace.is_hidden(*slot)
+                && !self.slot_pause.is_closed(*slot)
+                && !clustering.is_open(*slot)
+        };
+        let last = (first..SLOTS as u16).take_while(is_whole).last();
+        last.ok_or_else(|| clustering.closed_slot(first, session, &self.config.cluster).into())
+    }
+
+    /// Runs such a SCAN up to that slot.
+    pub(super) fn scan_slots(
+        &mut self,
+        (spec, cursor, last): (&'static Command, &[u8], u16),
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let mut args = call.request.args.to_vec();
+        args[1] = cursor;
+        let request = Request { args: &args, ..call.request };
+        self.data.counters.last_scanned_slot = Some(last);
+        self.run_observed(
+            spec,
+            session,
+            &Call { spec: Some(spec), request, slot: 0, raw: &[] },
+            cx,
+        );
+        self.data.counters.last_scanned_slot = None;
+    }
+}

@@ -1,0 +1,115 @@
+//! What the forwarder of a replica set tells a server before a client's requests: that the
+//! connection comes through a proxy port, and which user the client's certificate names.
+
+use connector::RouteTls;
+use machine::ClientCertificate;
+use wire::request::encode;
+
+/// The longest reply, which is that of protected mode.
+const MAX_LINE: usize = 4096;
+
+/// How a client is connected.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Transport {
+    #[default]
+    Plain,
+    /// With a TLS session that ends at this proxy.
+    Decrypted(Option<ClientCertificate>),
+}
+
+/// The replies that a server has yet to send. Each is one line.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Greeting {
+    left: u8,
+    /// Until it has ended, the connection may have the permissions of the proxy.
+    is_privileged: bool,
+}
+
+impl Greeting {
+    /// Appends the requests for a new connection. `reads`: it is for reads on a replica.
+    pub(crate) fn begin(
+        transport: &Transport,
+        tls: &RouteTls,
+        reads: bool,
+        into: &mut Vec<u8>,
+    ) -> Self {
+        let mut words = vec!["DEPLOYMENT", "PROXIED"];
+        words.extend(reads.then_some("READONLY"));
+        let left = match (transport, tls) {
+            (Transport::Plain, RouteTls::Off) => {
+                encode(&words, into);
+                return Greeting { left: 1, is_privileged: false };
+            }
+            (Transport::Plain, _) => return Greeting::default(),
+            (Transport::Decrypted(Some(certificate)), RouteTls::DecryptWithUsers(credentials)) => {
+                encode(&words, into);
+                if let Some(credentials) = credentials {
+                    credentials.encode(into);
+                }
+                let name = certificate.common_name.as_deref().unwrap_or_default();
+                let uris = certificate.uris.iter().map(String::as_str);
+                encode(
+                    &["DEPLOYMENT", "LOGIN", name].into_iter().chain(uris).collect::<Vec<_>>(),
+                    into,
+                );
+                2 + u8::from(credentials.is_some())
+            }
+            (Transport::Decrypted(_), _) => {
+                words.push("NOUSER");
+                encode(&words, into);
+                1
+            }
+        };
+        Greeting { left, is_privileged: true }
+    }
+
+    #[inline]
+    pub(crate) fn is_pending(&self) -> bool {
+        self.left > 0
+    }
+
+    /// Whether the client's requests have to wait for the replies.
+    #[inline]
+    pub(crate) fn blocks_requests(&self) -> bool {
+        self.is_pending() && self.is_privileged
+    }
+
+    /// Takes the replies from the start of a server's output, and returns their length.
+    ///
+    /// # Errors
+    /// The reply with which the server refuses the connection.
+    pub(crate) fn take_replies<'b>(&mut self, bytes: &'b [u8]) -> Result<usize, &'b [u8]> {
+        let mut at = 0;
+        while self.is_pending() {
+            let Some(end) = memchr::memchr(b'\n', &bytes[at..]) else {
+                return if bytes.len() - at > MAX_LINE { Err(&[]) } else { Ok(at) };
+            };
+            let line = &bytes[at..=at + end];
+            // A server of an earlier release serves the client as it always has.
+            let is_unknown = !self.is_privileged && line.starts_with(b"-ERR unknown ");
+            let needs_no_password = self.left == 2 && line.starts_with(b"-ERR AUTH ");
+            if line != b"+OK\r\n" && !is_unknown && !needs_no_password {
+                return Err(line);
+            }
+            (at, self.left) = (at + line.len(), self.left - 1);
+        }
+        Ok(at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_connection_without_privileges_outlasts_an_unknown_command() {
+        let unknown = b"-ERR unknown subcommand 'PROXIED'\r\n+PONG\r\n";
+        let mut plain = Greeting::begin(&Transport::Plain, &RouteTls::Off, false, &mut Vec::new());
+        assert_eq!(plain.clone().take_replies(b"-DENIED no\r\n"), Err(&b"-DENIED no\r\n"[..]));
+        assert_eq!(plain.take_replies(&unknown[..9]), Ok(0));
+        assert_eq!(plain.take_replies(unknown), Ok(unknown.len() - 7));
+        let transport = Transport::Decrypted(None);
+        let mut decrypted = Greeting::begin(&transport, &RouteTls::Decrypt, false, &mut Vec::new());
+        assert!(decrypted.take_replies(unknown).is_err() && decrypted.blocks_requests());
+    }
+}
