@@ -7,8 +7,12 @@ use machine::{Instant, Span};
 
 /// How long a change may wait for the other servers.
 const TIMEOUT: Span = Span::secs(4);
+/// The shortest pause for a change of another server that has overtaken this one. Without it, two
+/// servers would overtake each other for as long as no majority answers.
+const YIELD_MS: u64 = 100;
 /// Allows for clocks that run at different rates.
 const CLOCK_MARGIN: Span = Span::millis(100);
+const CONCURRENT: &str = "another server is changing the settings too";
 
 /// A change that this server is making.
 #[derive(Debug)]
@@ -21,6 +25,8 @@ pub struct Proposal {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
     Reserving,
+    /// Another server has reserved a later version, and has until then to use it.
+    Yielding(Instant),
     Writing {
         revokes_access: bool,
     },
@@ -72,20 +78,25 @@ impl Proposal {
     ) -> Progress {
         let is_late = now >= self.deadline;
         let is_overtaken = settings.stamp.reserved != self.version;
-        if self.stage == Stage::Reserving && is_overtaken {
-            self.version = settings.reserve(self.version.nonce);
+        match self.stage {
+            Stage::Reserving if is_overtaken => {
+                let pause = Span::millis(YIELD_MS + self.version.nonce % (2 * YIELD_MS));
+                self.stage = Stage::Yielding(now + pause);
+            }
+            Stage::Yielding(until) if until <= now => {
+                self.version = settings.reserve(self.version.nonce);
+                self.stage = Stage::Reserving;
+            }
+            _ => {}
         }
         match (self.stage, quorum.check_agreement(settings.stamp)) {
+            (Stage::Yielding(_), _) if is_late => unchanged(CONCURRENT),
             (Stage::Expiring, _) if is_late => Progress::Confirmed,
             (Stage::Reserving, agreement) if agreement.is_ok() || !Rule::ReserveFirst.applies() => {
                 Progress::Write(self.version)
             }
-            (Stage::Reserving, Err(why)) if is_late => Progress::Failed(format!(
-                "ERR The deployment cannot change its settings now, and nothing has changed: {why}"
-            )),
-            (Stage::Writing { .. }, _) if is_overtaken => {
-                unconfirmed("another server is changing the settings too")
-            }
+            (Stage::Reserving, Err(why)) if is_late => unchanged(&why),
+            (Stage::Writing { .. }, _) if is_overtaken => unconfirmed(CONCURRENT),
             (Stage::Writing { revokes_access }, Ok(())) => {
                 Rule::ReserveFirst.assert(settings.stamp.version == self.version);
                 if !revokes_access || !quorum.has_silent_member() || !Rule::OutlastTrust.applies() {
@@ -98,6 +109,12 @@ impl Proposal {
             _ => Progress::Wait,
         }
     }
+}
+
+fn unchanged(why: &str) -> Progress {
+    Progress::Failed(format!(
+        "ERR The deployment cannot change its settings now, and nothing has changed: {why}"
+    ))
 }
 
 fn unconfirmed(why: &str) -> Progress {

@@ -125,6 +125,23 @@ fn a_silent_server_has_stopped_trusting_its_users_when_a_revocation_is_confirmed
 }
 
 #[test]
+fn two_changes_that_cannot_be_saved_do_not_overtake_each_other_without_a_pause() {
+    let mut servers = Servers { has_full_disks: true, ..Servers::default() };
+    let mut proposals =
+        [0, 1].map(|own| Proposal::begin(&mut servers.applied[own], own as u64, servers.now));
+    for _ in 0..1000 {
+        for (own, proposal) in proposals.iter_mut().enumerate() {
+            let reports = servers.exchange(&[own, 1 - own, 2]);
+            let quorum = servers.quorum(&reports);
+            let progress = proposal.advance(&mut servers.applied[own], &quorum, servers.now);
+            assert_eq!(progress, Progress::Wait);
+        }
+        servers.now = servers.now + Span::millis(1);
+    }
+    assert!(servers.applied[0].stamp().reserved.number <= 20);
+}
+
+#[test]
 fn only_the_latest_deleted_users_are_remembered_unless_a_file_has_them() {
     let mut settings = Settings::default();
     for number in 0..MAX_DELETED + 10 {

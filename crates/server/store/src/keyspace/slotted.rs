@@ -22,7 +22,7 @@ pub(super) struct SlotCounts {
     pub(super) stale: Box<[u64; SLOTS / 64]>,
     /// Slots that had a table when they were last counted.
     used: Box<[u64; SLOTS / 64]>,
-    /// Slots that count as empty: see [`Keyspace::hide`].
+    /// Slots that count as empty: see [`super::Keyspace::hide`].
     pub(super) hidden: SlotSet,
 }
 

@@ -272,9 +272,10 @@ impl Site {
         pod.process = Some(world.start(pod.host, move |seed| {
             let mut config = config(&directives);
             let settings = match &*saved.borrow() {
-                Some(content) => {
-                    SharedSettings::load(content, &mut config).expect("a whole file").0
-                }
+                Some(content) => match SharedSettings::load(content, &mut config) {
+                    Ok((settings, _)) => settings,
+                    Err(_) => SharedSettings::after_damage(&config),
+                },
                 None => SharedSettings::new(&config),
             };
             let node = new_node(config, seed, third, (!is_cluster).then_some(third))
