@@ -60,8 +60,7 @@ fn a_base_file_without_rdb_preamble_holds_the_same_data() {
     write(&mut client, 2);
     let digest = client.line("DEBUG DIGEST");
     let dir = server.stop(Signal::KILL).1;
-    let base = fs::read(part(&dir, "2.base.aof")).expect("a base");
-    assert!(base.starts_with(b"#CRC64:0 0000000000000000\r\n*2\r\n$6\r\nSELECT"));
+    assert!(fs::read(part(&dir, "2.base.aof")).expect("a base").starts_with(b"*2\r\n$6\r\nSELECT"));
     let server = Server::of(Program::Redis, dir, &[&LOG[..], &debug].concat());
     assert_eq!(server.client().line("DEBUG DIGEST"), digest);
     let server = start(server.stop(Signal::TERM).1, &debug);

@@ -115,7 +115,10 @@ impl Node {
         let time = self.config.aof.timestamps.then(|| format!("#TS:{}\r\n", now.wall.secs()));
         let last = offset_annotation::base_trailer(&self.stream, self.role.is_replicating());
         let first = time.unwrap_or_default() + &self.marker_commands() + &self.script_commands();
-        SnapshotFormat::commands(&first, last, &self.data.keyspace.functions)
+        // Without replication, the file begins as that of Redis does.
+        let encoder = store::aof::Encoder::new(last);
+        let encoder = if self.stream.was_synced() { encoder.with_checksum() } else { encoder };
+        SnapshotFormat::commands(&first, encoder, &self.data.keyspace.functions)
     }
 
     /// Starts a save when a save point is reached.

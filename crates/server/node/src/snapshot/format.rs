@@ -29,9 +29,9 @@ impl SnapshotFormat {
         SnapshotFormat { encoder: Encoder::Rdb(Box::new(encoder)), header, format }
     }
 
-    /// Command format, between the annotations `first` and `last`.
-    pub(crate) fn commands(first: &str, last: String, functions: &Functions) -> Self {
-        let (mut encoder, mut header) = (aof::Encoder::new(last), Encoded::default());
+    /// Command format, which begins with the annotations `first`.
+    pub(crate) fn commands(first: &str, mut encoder: aof::Encoder, functions: &Functions) -> Self {
+        let mut header = Encoded::default();
         encoder.begin(first, functions, &mut header);
         SnapshotFormat {
             encoder: Encoder::Commands(Box::new(encoder)),

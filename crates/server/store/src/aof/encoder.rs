@@ -27,8 +27,7 @@ pub struct Encoder {
     adding: CommandBuilder,
     /// Trailing annotation lines.
     last: String,
-    /// The bytes so far. Only a file with trailing annotations has a checksum: any other is exactly
-    /// as Redis writes it.
+    /// The bytes so far, if the file has a checksum.
     section: Option<Section>,
 }
 
@@ -45,9 +44,14 @@ struct CommandBuilder {
 impl Encoder {
     /// Creates an encoder. `last` holds the trailing `#` annotation lines.
     pub fn new(last: String) -> Self {
-        let section = (!last.is_empty()).then(Section::default);
         let (cursor, adding) = (Cursor::default(), CommandBuilder::default());
-        Encoder { db: None, cursor, adding, last, section }
+        Encoder { db: None, cursor, adding, last, section: None }
+    }
+
+    /// Gives the file a checksum, if it has trailing annotations.
+    #[must_use]
+    pub fn with_checksum(self) -> Self {
+        Encoder { section: (!self.last.is_empty()).then(Section::default), ..self }
     }
 
     /// Creates an encoder for the link of a slot migration. It splits long strings into several
@@ -97,7 +101,9 @@ impl Encoder {
 
     /// Writes the trailing annotations.
     pub fn finish(&mut self, out: &mut Encoded) {
-        let Some(section) = &mut self.section else { return };
+        let Some(section) = &mut self.section else {
+            return out.tail().extend_from_slice(self.last.as_bytes());
+        };
         section.update(self.last.as_bytes());
         // Earlier releases count the replication offset from the last line, so it is repeated.
         let last_line = self.last.split_inclusive('\n').next_back().unwrap_or_default();
