@@ -12,7 +12,8 @@ pub const NOT_IN_SYNC: &str = "MASTERDOWN This replica is not in sync with its p
 
 /// The error of a server that may have missed a change of its users.
 pub const UNVERIFIED_USERS: &str = "LOADING This server cannot verify that its users are current, \
-    because it does not reach a majority of its deployment. See DEPLOYMENT SETTINGS in the manual";
+    because it does not reach a majority of its deployment. Authenticate as the user that the \
+    servers use for each other, or have that user send DEPLOYMENT SETTINGS TRUST";
 
 /// Part of the error for a CONFIG SET that a proxy port cannot apply to the whole deployment.
 pub const LOCAL_DIRECTIVE: &str = "this directive applies to one server";

@@ -163,6 +163,38 @@ fn a_scan_of_a_cluster_outlasts_slot_migrations_and_a_failover() {
     iteration.finish(cluster.proxy(old + 1));
 }
 
+#[test]
+fn a_scan_waits_at_a_slot_that_migrates_key_by_key() {
+    let cluster = Deployment::start(4, &format!("{TWO_SHARDS}\n{PATIENT}"));
+    cluster.configure(&["deployment-paused", "yes"]);
+    expect(cluster.proxy(0), &format!("MSET{}", elements("", "{a} 1")), "OK");
+    let slot = wire::slot::slot(b"a");
+    let mut ports =
+        Vec::from_iter(cluster.with_role("primary").iter().map(|at| cluster.servers[*at].port));
+    ports.sort_by_key(|port| query(*port, "EXISTS a").is_err());
+    let [mut source, mut target] = [ports[0], ports[1]].map(connect);
+    let (source_id, target_id) = (source.line("CLUSTER MYID"), target.line("CLUSTER MYID"));
+    let migrate = |source: &mut Client, numbers: std::ops::Range<usize>| {
+        let keys: String = numbers.map(|number| format!(" e:{number}{{a}}")).collect();
+        let line =
+            format!("MIGRATE 127.0.0.1 {} - 0 5000 AUTH {} KEYS{keys}", ports[1], super::PASSWORD);
+        assert_eq!(
+            source.call(&Vec::from_iter(line.split(' ').map(|word| word.trim_matches('-')))),
+            "+OK"
+        );
+    };
+    let mut iteration = Iteration::new("SCAN");
+    iteration.advance_to(ELEMENTS / 4, cluster.proxy(0));
+    target.ok(&format!("CLUSTER SETSLOT {slot} IMPORTING {source_id}"));
+    source.ok(&format!("CLUSTER SETSLOT {slot} MIGRATING {target_id}"));
+    migrate(&mut source, 0..ELEMENTS / 2);
+    let step = query(cluster.proxy(0), &format!("SCAN {}", iteration.cursor));
+    assert!(step.is_err_and(|error| error.to_string().contains("CLUSTERDOWN")));
+    migrate(&mut source, ELEMENTS / 2..ELEMENTS);
+    target.ok(&format!("CLUSTER SETSLOT {slot} NODE {target_id}"));
+    iteration.finish(cluster.proxy(0));
+}
+
 /// Checks that the reads of a connection reach a replica, and follow its own writes.
 #[track_caller]
 fn expect_replica_reads(deployment: &Deployment, client: &mut Client) {

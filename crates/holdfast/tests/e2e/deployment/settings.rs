@@ -136,11 +136,39 @@ fn a_deleted_user_cannot_administer_a_server_that_does_not_know_of_the_deletion(
             "ACL SETUSER heir on nopass +@all",
             "DEPLOYMENT SETTINGS TRUST",
             "REPLICAOF 127.0.0.1 1",
+            "LOSSLESS RECOVER 1.0000000000000001 KEEP",
+            "LOSSLESS TAKEOVER FORCE",
+            "LOSSLESS FORGET",
+            "SHUTDOWN NOSAVE",
         ] {
             assert!(app.show(line).unwrap().contains("cannot verify"), "{line}");
         }
         set.signal(&others, Signal::CONT);
     }
+}
+
+#[test]
+fn a_recovery_by_another_user_needs_the_trust_of_the_servers_own_user() {
+    let mut set = Deployment::start(3, "user operator on >pw ~* +@all");
+    let survivor = set.with_role("replica")[0];
+    let (port, lost) = (set.servers[survivor].port, [(survivor + 1) % 3, (survivor + 2) % 3]);
+    set.signal(&lost, Signal::STOP);
+    for index in lost {
+        set.servers[index].process.kill();
+    }
+    expect(port, "INFO", "No majority of the witnesses");
+    wait_until("the user is in doubt", || !can_read(port, "operator pw"));
+    let recover = || {
+        let line =
+            format!("lossless recover --witnesses-lost --yes --user operator 127.0.0.1:{port}");
+        Outcome::of(tool(&Vec::from_iter(line.split(' '))).env("REDISCLI_AUTH", "pw")).text()
+    };
+    let refusal = recover();
+    assert!(refusal.contains("Nothing was changed") && refusal.contains("TRUST"), "{refusal}");
+    assert!(!can_read(port, "operator pw"));
+    expect(port, "DEPLOYMENT SETTINGS TRUST", "OK");
+    let output = recover();
+    assert!(output.contains("is served by"), "{output}");
 }
 
 #[test]

@@ -43,13 +43,6 @@ fn is_discovery(spec: &Command) -> bool {
         || spec.group == Group::Sentinel && spec.id != Id::SentinelFailover
 }
 
-/// Whether a command is needed to end an outage in which no majority answers.
-fn is_recovery(spec: &Command) -> bool {
-    use CommandId as Id;
-    matches!(spec.id, Id::LosslessRecover | Id::LosslessTakeover | Id::LosslessForget)
-        || matches!(spec.id, Id::ClusterForget | Id::ClusterFailover | Id::Shutdown)
-}
-
 /// Users.
 impl Node {
     /// Whether this server has every revocation that its deployment has confirmed.
@@ -78,11 +71,10 @@ impl Node {
         session.closed_gates & gate::VERIFIED != 0 && !self.trusts_users(now)
     }
 
-    /// Whether such a session is refused a request. As long as no user is known to be overridden,
-    /// any operator can still recover the deployment.
+    /// Whether such a session is refused a request. That includes a recovery, which would make this
+    /// server's users the current ones.
     pub(super) fn refuses_unverified(&self, spec: &Command, args: &[&[u8]]) -> bool {
-        let is_needed = is_discovery(spec) || is_recovery(spec) && self.is_member();
-        !is_diagnostic(spec, args) && (!is_needed || self.shared.may_override_users())
+        !is_diagnostic(spec, args) && (!is_discovery(spec) || self.shared.may_override_users())
     }
 
     /// A session has got its user.

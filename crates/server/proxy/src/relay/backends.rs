@@ -43,6 +43,15 @@ pub(crate) enum Backend {
     Pool(Box<PoolState>),
 }
 
+/// How long a server has sent nothing on a connection, and what kind of request waits there.
+#[derive(Clone, Copy)]
+pub(crate) struct Silence {
+    pub(crate) server: u32,
+    pub(crate) wait: Span,
+    pub(crate) blocks: bool,
+    pub(crate) prefers_replica: bool,
+}
+
 /// The result of checking a connection's oldest request.
 pub(crate) enum Verdict {
     Fine,
@@ -261,17 +270,11 @@ impl Backend {
         }
     }
 
-    /// Judges a server that has sent nothing for `wait`, since a request that `blocks` or not, and
-    /// that it `may_read` as a replica or not.
-    pub(crate) fn judge(
-        &mut self,
-        server: u32,
-        (blocks, may_read): (bool, bool),
-        wait: Span,
-        now: Instant,
-    ) -> Verdict {
-        let may_read =
-            may_read && self.deployment().is_some_and(|deployment| deployment.is_replica(server));
+    /// Judges a server that has been silent on a connection.
+    pub(crate) fn judge(&mut self, silence: Silence, now: Instant) -> Verdict {
+        let Silence { server, wait, blocks, prefers_replica } = silence;
+        let may_read = prefers_replica
+            && self.deployment().is_some_and(|deployment| deployment.is_replica(server));
         if let Backend::Cluster(cluster) = self
             && !cluster.servers.contains(&server)
             && (wait > GRACE || !may_read && wait.min(cluster.map_age(now)) > GRACE_AFTER_CHANGE)

@@ -2,9 +2,9 @@
 
 use super::Relay;
 use super::redirect::OUTCOME_UNKNOWN;
-use crate::relay::backends::Verdict;
+use crate::relay::backends::{Silence, Verdict};
 use crate::relay::links::{LinkId, LostRequest};
-use crate::relay::request::{Recipient, RequestId};
+use crate::relay::request::{PendingRequest, Recipient, RequestId};
 use crate::relay::retries::{Cause, Retry};
 use machine::{NetError, Now, Out, Span};
 
@@ -87,20 +87,20 @@ impl Relay {
             return;
         }
         let waiting = self.links.iter().filter_map(|(id, link)| {
-            let silent = now.mono.since(link.silent_since()?);
-            let request = link.pending().front()?;
-            Some((id, link.server, (request.blocks, request.prefers_replica), silent))
+            let wait = now.mono.since(link.silent_since()?);
+            let &PendingRequest { blocks, prefers_replica, .. } = link.pending().front()?;
+            Some((id, Silence { server: link.server, wait, blocks, prefers_replica }))
         });
-        for (id, server, kind, silent) in waiting.collect::<Vec<_>>() {
-            let backend = &mut self.backends[self.links.front(server)];
-            match backend.judge(server, kind, silent, now.mono) {
+        for (id, silence) in waiting.collect::<Vec<_>>() {
+            let backend = &mut self.backends[self.links.front(silence.server)];
+            match backend.judge(silence, now.mono) {
                 Verdict::Fine => {}
                 Verdict::Stalled => {
                     backend.refresh_soon(now.mono);
                     if let Some(link) = self.links.get_mut(id) {
                         link.stall();
                     }
-                    if silent > REPEAT_AFTER {
+                    if silence.wait > REPEAT_AFTER {
                         self.repeat_checks(id, now, out);
                     }
                 }

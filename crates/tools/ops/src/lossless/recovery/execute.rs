@@ -10,21 +10,21 @@ use survey::{Kind, Node};
 use transfer::discard::Proof;
 
 impl Recovery<'_> {
-    /// Refuses a plan that a server would reject, because of its version or of the user's
-    /// permissions. The probe has an invalid argument, and so no effect.
+    /// Refuses a plan that a server would reject, because of its version or of the user. The probe
+    /// has an invalid argument, and so no effect.
     pub(super) fn check_support(&self, situation: &Situation) -> Result<()> {
-        let steps = situation.plan.steps.iter().filter(|(_, step)| step.enters_generation());
-        for node in steps.map(|(index, _)| &situation.nodes[*index]) {
+        for (index, step) in &situation.plan.steps {
+            let node = &situation.nodes[*index];
             let probe = self.access.servers.query(node.endpoint(), &["LOSSLESS", "RECOVER", "-"]);
             let Err(error) = probe else { continue };
-            if error.is(Code::UnknownSubcommand) {
+            if error.is(Code::Loading) || step.enters_generation() && error.is(Code::NoPerm) {
+                return Err(Error::Refused(format!("Nothing was changed. {error}")));
+            } else if step.enters_generation() && error.is(Code::UnknownSubcommand) {
                 return Err(Error::Refused(format!(
                     "Nothing was changed. {} runs a version of Holdfast without generations. \
                      Upgrade it, or run this command with the binary of that version.",
                     node.name()
                 )));
-            } else if error.is(Code::NoPerm) {
-                return Err(Error::Refused(format!("Nothing was changed. {error}")));
             }
         }
         Ok(())
