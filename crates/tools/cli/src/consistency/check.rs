@@ -2,7 +2,7 @@
 //!
 //! It increments 1,000 counters and remembers their expected values. Each counter is read before it
 //! is incremented: a lower value means that acknowledged writes were lost, a higher one that a
-//! write was applied without a reply.
+//! write was applied without a reply, or twice if no write has failed.
 
 mod counts;
 mod route;
@@ -88,18 +88,28 @@ pub fn run(options: &Options) -> Result<bool, Error> {
 /// One client with its share of the counters.
 struct Worker {
     route: Route,
-    /// Key and the value it must hold, once known.
-    counters: Vec<(String, Option<i64>)>,
+    counters: Vec<Counter>,
     /// When each slot group became unavailable.
     down: Vec<Option<Instant>>,
     rng: Rng,
+}
+
+#[derive(Default)]
+struct Counter {
+    key: String,
+    /// The value that it must hold, once known.
+    expected: Option<i64>,
+    /// The increments that have failed, and so may yet take effect.
+    in_doubt: u64,
 }
 
 impl Worker {
     fn new(route: Route, number: usize, of: usize) -> Self {
         let mine = (number..KEYS).step_by(of);
         Worker {
-            counters: mine.map(|i| (format!("key_{i}"), None)).collect(),
+            counters: mine
+                .map(|i| Counter { key: format!("key_{i}"), ..Counter::default() })
+                .collect(),
             down: vec![None; route.parts()],
             route,
             rng: Rng::new(number as u64),
@@ -123,7 +133,7 @@ impl Worker {
     /// Compares all counters a final time to catch the latest losses. Skips unavailable ones.
     fn verify_all(&mut self, counts: &Counts) {
         for index in 0..self.counters.len() {
-            let key = self.counters[index].0.clone();
+            let key = self.counters[index].key.clone();
             let Ok(value) = self.route.call(key.as_bytes(), &[b"GET", key.as_bytes()]) else {
                 return;
             };
@@ -133,7 +143,7 @@ impl Worker {
 
     /// Reads, compares and increments a counter. Returns whether both commands succeeded.
     fn step(&mut self, index: usize, counts: &Counts) -> bool {
-        let key = self.counters[index].0.clone();
+        let key = self.counters[index].key.clone();
         let part = self.route.part(key.as_bytes());
         match self.route.call(key.as_bytes(), &[b"GET", key.as_bytes()]) {
             Ok(value) => {
@@ -141,7 +151,7 @@ impl Worker {
                 self.compare(index, &value, counts);
             }
             Err(error) => {
-                counts.record_error(error.cause());
+                counts.record_failure(&error);
                 Counts::add(&counts.read_errors, 1);
                 self.note(part, false, counts);
                 return false;
@@ -157,9 +167,11 @@ impl Worker {
                 true
             }
             other => {
-                counts.record_error(
-                    other.map_or_else(|error| error.cause(), |_| "INCR gave no number".into()),
-                );
+                match other {
+                    Ok(_) => counts.record_error("INCR gave no number".into()),
+                    Err(error) => counts.record_failure(&error),
+                }
+                self.counters[index].in_doubt += 1;
                 Counts::add(&counts.write_errors, 1);
                 self.note(part, false, counts);
                 false
@@ -178,17 +190,20 @@ impl Worker {
     /// Records that INCR returned `n`.
     fn record_increment(&mut self, index: usize, n: i64, counts: &Counts) {
         self.settle(index, n - 1, counts);
-        self.counters[index].1 = Some(n);
+        self.counters[index].expected = Some(n);
     }
 
     /// Counts the difference between the found and the expected value, then expects the found one.
     fn settle(&mut self, index: usize, found: i64, counts: &Counts) {
-        let expected = &mut self.counters[index].1;
+        let Counter { expected, in_doubt, .. } = &mut self.counters[index];
         if let Some(expected) = *expected {
             if found < expected {
                 Counts::add(&counts.lost, expected.abs_diff(found));
             } else if found > expected {
-                Counts::add(&counts.unacknowledged, found.abs_diff(expected));
+                let excess = found.abs_diff(expected);
+                Counts::add(&counts.unacknowledged, excess);
+                Counts::add(&counts.duplicates, excess.saturating_sub(*in_doubt));
+                *in_doubt = in_doubt.saturating_sub(excess);
             }
         }
         *expected = Some(found);
@@ -218,8 +233,9 @@ mod tests {
         worker.record_increment(0, 1, &counts);
         worker.record_increment(0, 2, &counts);
         assert_eq!(line(&counts), "0 R (0 err) | 0 W (0 err) |");
+        worker.counters[0].in_doubt = 1;
         worker.compare(0, &Value::Bulk(b"5".to_vec()), &counts);
-        assert_eq!(Counts::get(&counts.unacknowledged), 3);
+        assert_eq!((Counts::get(&counts.unacknowledged), Counts::get(&counts.duplicates)), (3, 2));
         worker.compare(0, &Value::Bulk(b"0".to_vec()), &counts);
         assert_eq!(Counts::get(&counts.lost), 5);
         worker.record_increment(0, 1, &counts);

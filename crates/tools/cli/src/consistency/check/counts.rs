@@ -17,6 +17,10 @@ pub(super) struct Counts {
     pub(super) write_errors: AtomicU64,
     pub(super) lost: AtomicU64,
     pub(super) unacknowledged: AtomicU64,
+    /// The unacknowledged increments that no failed INCR explains.
+    pub(super) duplicates: AtomicU64,
+    /// The failed requests whose connection has broken or timed out.
+    pub(super) disconnects: AtomicU64,
     /// The longest time a group of slots did not answer, in microseconds.
     pub(super) longest_us: AtomicU64,
     /// The latency of the slowest acknowledged write, in microseconds.
@@ -33,6 +37,12 @@ impl Counts {
 
     pub(super) fn get(counter: &AtomicU64) -> u64 {
         counter.load(Ordering::Relaxed)
+    }
+
+    /// Counts a failed request.
+    pub(super) fn record_failure(&self, error: &client::Error) {
+        Counts::add(&self.disconnects, u64::from(matches!(error, client::Error::Io(..))));
+        self.record_error(error.cause());
     }
 
     /// Counts a failed request under `cause`.
@@ -76,6 +86,12 @@ pub(super) fn report(counts: &Counts, as_json: bool) {
     if !as_json {
         println!("{}", line(counts));
         println!("acknowledged and lost:  {}", Counts::get(&counts.lost));
+        println!("executed twice:         {}", Counts::get(&counts.duplicates));
+        println!(
+            "failed requests:        {}",
+            Counts::get(&counts.read_errors) + Counts::get(&counts.write_errors)
+        );
+        println!("disconnects, timeouts:  {}", Counts::get(&counts.disconnects));
         println!("longest unavailability: {longest:.3} s");
         println!("slowest write:          {slowest:.3} s");
         let causes = counts.causes();
@@ -95,6 +111,8 @@ pub(super) fn report(counts: &Counts, as_json: bool) {
         "write_errors": Counts::get(&counts.write_errors),
         "lost": Counts::get(&counts.lost),
         "unacknowledged": Counts::get(&counts.unacknowledged),
+        "duplicates": Counts::get(&counts.duplicates),
+        "disconnects": Counts::get(&counts.disconnects),
         "longest_unavailability_s": rounded(longest),
         "slowest_write_s": rounded(slowest),
         "errors": counts.causes().into_iter().collect::<BTreeMap<_, _>>(),
