@@ -5,12 +5,12 @@
 pub type Mode = (&'static str, &'static str, u32, f64);
 
 /// All modes.
-pub const MODES: [Mode; 19] = [
+pub const MODES: [Mode; 20] = [
     ("simulation", "", 500, 0.05),
     ("subscribers", "--pubsub", 100, 0.05),
     ("proxies", "--proxies", 100, 0.05),
     ("streams", "--streams", 20, 0.05),
-    ("outages", "--outages", 60, 0.1),
+    ("outages", "--outages", 60, 0.05),
     ("sentinels", "--sentinels", 200, 0.05),
     ("migrations", "--migrations", 40, 0.05),
     ("mixed settings", "--mixed", 100, 0.05),
@@ -25,4 +25,5 @@ pub const MODES: [Mode; 19] = [
     ("deployments", "--deployments", 40, 0.05),
     ("operator", "--operator", 40, 0.05),
     ("sick hosts", "--sick-hosts", 42, 0.05),
+    ("exactly once", "--exactly-once", 100, 0.05),
 ];

@@ -1,6 +1,7 @@
 //! Runs the forwarder, which connects clients of a Sentinel's proxy ports to the primary. It has
 //! its own thread and driver so that client traffic cannot delay monitoring.
 
+use connector::DRAIN_TIME;
 use driver::{Driver, LogSink, Mailboxes, Options, SPARE_FILES, TlsContext};
 use machine::{Address, Detail};
 use proxy::{CLOSE_TIMEOUT, CloseClients, Forwarder, Setup};
@@ -55,7 +56,9 @@ pub(crate) fn start(
 pub(crate) fn close_clients(proxy: Address, post: &Mailboxes) {
     post.send(proxy, proxy, Box::new(CloseClients));
     let began = Instant::now();
-    while let Some(left) = Duration::from_nanos(CLOSE_TIMEOUT.0).checked_sub(began.elapsed()) {
+    while let Some(left) =
+        Duration::from_nanos(DRAIN_TIME.0 + CLOSE_TIMEOUT.0).checked_sub(began.elapsed())
+    {
         let (sender, has_clients) = mpsc::channel();
         post.request_status(proxy, Detail::Statistics, move |status, _| {
             // The receiver may have timed out.

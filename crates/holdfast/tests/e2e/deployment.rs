@@ -2,6 +2,7 @@
 
 mod bad_disks;
 mod declarations;
+mod exactly_once;
 mod identity;
 mod lost_majority;
 mod mistakes;
@@ -119,6 +120,12 @@ impl Deployment {
 
     fn proxy(&self, index: usize) -> u16 {
         self.servers[index % self.servers.len()].port + PROXY
+    }
+
+    fn signal(&self, indexes: &[usize], signal: Signal) {
+        for index in indexes {
+            self.servers[*index].process.signal(signal);
+        }
     }
 
     /// Sends CONFIG SET with these names and values to every server.

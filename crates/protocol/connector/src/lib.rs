@@ -9,10 +9,12 @@
 extern crate alloc;
 
 mod connect;
+mod drain;
 mod protocol;
 mod route;
 
 pub use connect::{ConnectAttempt, Target};
+pub use drain::{DRAIN_TIME, is_blocking_pop};
 pub use protocol::{Credentials, LineTooLong, line};
 pub use route::{
     DeploymentMap, HoldRoute, ProxyTransport, ReplicaSetRoute, Route, RouteTls, ShardRoute, SlotMap,

@@ -33,6 +33,8 @@ pub struct ReplicaSetRoute {
     pub replica: Option<Target>,
     /// How clients and servers use TLS.
     pub tls: RouteTls,
+    /// All servers share their script cache.
+    pub shares_scripts: bool,
 }
 
 /// What the proxy of a replica set does about TLS.

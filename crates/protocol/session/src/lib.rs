@@ -20,6 +20,7 @@ mod patterns;
 mod prefix_lengths;
 mod pubsub;
 mod renames;
+mod reply_log;
 mod session;
 pub mod tls;
 mod tracking;
@@ -37,6 +38,7 @@ pub use fieldsets::Fieldsets;
 pub use introspect::{command, exists};
 pub use pubsub::{Subscribed, Subscriptions, Topic};
 pub use renames::Renames;
+pub use reply_log::{MAX_LOG_LEN, ReplyLog, ReplyRecorder, ReplyRun, Resumable};
 pub use session::{
     Activity, Awaited, Label, LastWrite, Modes, PushState, Replies, Session, Sessions, Side,
     Waiting, is_local,

@@ -47,6 +47,8 @@ pub struct Session {
     pub transaction: Transaction,
     /// HIMPORT PREPARE.
     pub fieldsets: Option<Box<crate::Fieldsets>>,
+    /// Present if its proxy continues the client on another connection when this one ends.
+    pub resumable: Option<Box<crate::Resumable>>,
     /// What blocks its next request.
     pub waiting: Waiting,
     /// No more requests are read; the connection closes when its output is written.
@@ -375,6 +377,7 @@ impl Session {
             push: PushState::default(),
             transaction: Transaction::default(),
             fieldsets: None,
+            resumable: None,
             waiting: Waiting::default(),
             closing: false,
         };
@@ -386,6 +389,12 @@ impl Session {
     #[inline]
     pub fn user(&self) -> &User {
         &self.user
+    }
+
+    /// What collects its replies, if its proxy has opened a reply log.
+    #[inline]
+    pub fn recorder(&mut self) -> Option<&mut crate::ReplyRecorder> {
+        self.resumable.as_mut()?.recorder.as_mut()
     }
 
     /// Whether its requests have to be [checked](User::check).

@@ -16,6 +16,7 @@ pub mod proxied;
 pub mod reply;
 pub mod reply_scanner;
 pub mod request;
+pub mod resumable;
 pub mod sentinel;
 pub mod slot;
 pub mod text_file;

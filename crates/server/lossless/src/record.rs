@@ -142,6 +142,11 @@ impl Record {
             || data_term.in_shard(self.shard).zip(self.unverified).is_some_and(is_beyond)
     }
 
+    /// Whether the primary of this term was elected although another server may have had more.
+    pub fn is_unverified(&self) -> bool {
+        self.unverified.is_some_and(|election| election.term == self.term.number)
+    }
+
     /// Parses the text form.
     pub fn parse(text: &str) -> Option<Self> {
         let words: Vec<&str> = text.split_whitespace().take(8).collect();

@@ -29,6 +29,7 @@ pub(crate) mod primary_link;
 mod reconfigure;
 mod recovery;
 mod replicated_scripts;
+mod reply_logs;
 mod role;
 mod saving;
 mod sentinels;

@@ -21,7 +21,9 @@ use crate::recovery::{DataFile, Recovery, SafetyCopy};
 use crate::replays::Replays;
 use crate::replica::PrimaryLink;
 use crate::replication_stream::{ReplicationStream, new_id};
+use crate::reply_table::ReplyTable;
 use crate::request::{CommandDispatch, ParsedInput, specs};
+use crate::retirements::Retirements;
 use crate::scripting::Scripting;
 use crate::shared_settings::{Changes, SharedSettings, Verification};
 use crate::shutdown::Shutdown;
@@ -129,6 +131,8 @@ pub struct Node {
     pub(crate) witness: WitnessService,
     pub(crate) member: Member,
     pub(crate) proxy_route: ProxyRoute,
+    pub(crate) reply_table: ReplyTable,
+    pub(crate) retirements: Retirements,
     pub(crate) manager: Manager,
     pub(crate) shared: SharedSettings,
     pub(crate) changes: Changes,
@@ -234,6 +238,8 @@ impl Node {
             lossless: LosslessMode::new(seed.rotate_left(17)),
             held: HeldReplies::default(),
             member: Member::new(seed.rotate_left(29), crate::hash_seed::derive(&setup.secret)),
+            reply_table: ReplyTable::default(),
+            retirements: Retirements::default(),
             changes: Changes::default(),
             verification: Verification::default(),
             proxy_route: ProxyRoute::new(setup.proxy.filter(|_| !clustered)),
@@ -407,6 +413,7 @@ impl Node {
             self.update_record(now, out);
         }
         self.send_push_messages(out);
+        self.replicate_replies();
         self.write_aof(now, out);
         self.release_replies(now, out);
         self.emit_stream(now, out);
@@ -475,6 +482,7 @@ impl Node {
         let paused = self.pause.is_on();
         let special = paused || self.migrations.may_delay() || !self.monitors.is_empty();
         let special = special
+            || self.proxy_route.is_handing_over()
             || self.notifies_overwrites()
             || self.is_importing()
             || self.slot_pause.is_on()
@@ -546,6 +554,7 @@ impl Node {
         self.count_good_replicas(now);
         self.check_capacity(out);
         self.time_out_held_replies(now, out);
+        self.tick_reply_logs(now);
         self.check_backlog(now, out);
         self.heartbeat(now);
         self.recovery.allow_retry();

@@ -34,6 +34,8 @@ pub(crate) struct ReplicaLinks {
     logged_shortage: bool,
     /// A replica has sent PSYNC since this was last taken.
     attached: bool,
+    /// The count of [`Replicas::joins`] at the last [`ReplicaLinks::take_joined`].
+    joins_seen: u64,
 }
 
 /// The consequences of a replica's disconnection.
@@ -81,7 +83,7 @@ impl ReplicaLinks {
 
     /// Whether a Holdfast replica has come online since the last call.
     pub(crate) fn take_joined(&mut self) -> bool {
-        self.replicas.take_joined()
+        std::mem::replace(&mut self.joins_seen, self.replicas.joins()) != self.joins_seen
     }
 
     /// Marks a replica that sent no claim and may hold writes that this primary has lost.

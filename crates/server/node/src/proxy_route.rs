@@ -1,14 +1,14 @@
 //! Where the `proxy-port` of a replica set's server leads, and the manual failover for which all
 //! proxy ports hold their requests.
 
-use connector::{HoldRoute, ReplicaSetRoute, Route, Target};
+use connector::{DRAIN_TIME, HoldRoute, ReplicaSetRoute, Route, Target};
 use lossless::Address;
 use machine::{Instant, Out, Span, Token};
 
 /// How long a primary that is about to be replaced waits for the other members to learn of that.
 const NOTICE_TIMEOUT: Span = Span::millis(20);
 /// The time that the requests which their proxy ports have forwarded until then need to arrive.
-const DRAIN_TIME: Span = Span::millis(2);
+const ARRIVAL_TIME: Span = Span::millis(2);
 
 pub(crate) struct ProxyRoute {
     /// The proxy's machine.
@@ -19,6 +19,8 @@ pub(crate) struct ProxyRoute {
     route: Option<Route>,
     /// The same for what it needs in addition.
     replica_set: Option<ReplicaSetRoute>,
+    /// The successor while this primary's own clients may pop no job, and when that ends.
+    drain: Option<(Address, Instant)>,
     handover: Option<Handover>,
 }
 
@@ -39,7 +41,14 @@ struct Handover {
 
 impl ProxyRoute {
     pub(crate) fn new(forwarder: Option<machine::Address>) -> Self {
-        ProxyRoute { forwarder, primary: None, route: None, replica_set: None, handover: None }
+        ProxyRoute {
+            forwarder,
+            primary: None,
+            route: None,
+            replica_set: None,
+            drain: None,
+            handover: None,
+        }
     }
 
     pub(crate) fn primary(&self) -> Option<&Address> {
@@ -131,18 +140,28 @@ impl ProxyRoute {
         self.handover = Some(Handover { to, due: Some(now + NOTICE_TIMEOUT) });
     }
 
+    pub(crate) fn begin_drain(&mut self, to: Address, now: Instant) {
+        self.drain = Some((to, now + DRAIN_TIME));
+    }
+
+    /// Returns the successor once the handover should be announced.
+    pub(crate) fn take_drained(&mut self, now: Instant) -> Option<Address> {
+        Some(self.drain.take_if(|(_, end)| *end <= now)?.0)
+    }
+
+    #[inline]
     pub(crate) fn is_handing_over(&self) -> bool {
-        self.handover.is_some()
+        self.drain.is_some() || self.handover.is_some()
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.handover.as_ref()?.due
+        self.drain.as_ref().map(|(_, end)| *end).or_else(|| self.handover.as_ref()?.due)
     }
 
     /// All members have learnt of the handover.
     pub(crate) fn on_handover_announced(&mut self, now: Instant) {
         if let Some(Handover { due: Some(due), .. }) = &mut self.handover {
-            *due = (*due).min(now + DRAIN_TIME);
+            *due = (*due).min(now + ARRIVAL_TIME);
         }
     }
 

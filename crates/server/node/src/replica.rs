@@ -209,7 +209,7 @@ impl PrimaryLink {
         if !link.is_some_and(|link| link.connected(token, conn, now, out)) {
             return out.close(conn);
         }
-        self.applier = Some(Box::default());
+        self.applier = Some(Box::new(StreamDecoder::with_groups()));
     }
 
     /// Processes input before the link is streaming. Returns the bytes consumed, the resulting

@@ -5,6 +5,7 @@
 //! Until there is a reader, only the offset is kept.
 
 use crate::pubsub_ranges::PubsubRanges;
+use crate::reply_table::BEGIN_GROUP;
 use lossless::DataTerm;
 use machine::{Instant, Span};
 use replication::{Backlog, Replicas, ReplicationId, ReplicationIds};
@@ -57,6 +58,24 @@ pub(crate) struct ReplicationStream {
     changing: bool,
     /// Since when the backlog has had no reader.
     unused_since: Option<Instant>,
+    group: Group,
+}
+
+/// Writes that a replica applies together with the note that has their replies.
+#[derive(Default)]
+struct Group {
+    is_open: bool,
+    request: LoggedRequest,
+}
+
+/// What the running request has to do with a group.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum LoggedRequest {
+    /// Its reply is not logged.
+    #[default]
+    None,
+    Running,
+    HasWritten,
 }
 
 #[derive(Default)]
@@ -111,6 +130,7 @@ impl ReplicationStream {
             last_write_offset: 0,
             changing: false,
             unused_since: None,
+            group: Group::default(),
         }
     }
 
@@ -205,6 +225,9 @@ impl ReplicationStream {
         if self.is_muted() {
             return;
         }
+        if self.transaction.is_none() {
+            self.on_effect();
+        }
         let Some(backlog) = &mut self.backlog else { return };
         let EffectsSummary { verbatim, independent: apart, .. } = change.taken;
         let commands = change.taken.commands + u32::from(verbatim);
@@ -288,6 +311,7 @@ impl ReplicationStream {
         let Some(transaction) = self.transaction.take().filter(|all| all.commands > 0) else {
             return false;
         };
+        self.on_effect();
         let Some(backlog) = &mut self.backlog else { return false };
         let bracket = transaction.commands > 1;
         backlog.push(&transaction.select);
@@ -372,6 +396,48 @@ impl ReplicationStream {
             backlog.trim(replicas.min_needed_offset());
             self.pubsub_ranges.trim(backlog.start());
         }
+    }
+}
+
+/// Groups of writes.
+impl ReplicationStream {
+    /// A request begins, possibly inside another one, whose state is returned.
+    #[inline]
+    pub(crate) fn begin_request(&mut self, is_logged: bool) -> LoggedRequest {
+        let request = if is_logged { LoggedRequest::Running } else { LoggedRequest::None };
+        std::mem::replace(&mut self.group.request, request)
+    }
+
+    /// Returns whether the request is logged, and has had an effect.
+    #[inline]
+    pub(crate) fn end_request(&mut self, outer: LoggedRequest) -> bool {
+        std::mem::replace(&mut self.group.request, outer) == LoggedRequest::HasWritten
+    }
+
+    /// The running request is about to have an effect. If it is logged, that belongs to a group.
+    #[inline]
+    pub(crate) fn on_effect(&mut self) {
+        if self.group.request != LoggedRequest::None {
+            self.group.request = LoggedRequest::HasWritten;
+            self.begin_group();
+        }
+    }
+
+    #[inline]
+    pub(crate) fn begin_group(&mut self) {
+        if !std::mem::replace(&mut self.group.is_open, true) {
+            self.append_raw(BEGIN_GROUP);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn has_open_group(&self) -> bool {
+        self.group.is_open
+    }
+
+    pub(crate) fn end_group(&mut self, note: &[u8]) {
+        self.group.is_open = false;
+        self.append_raw(note);
     }
 }
 

@@ -4,14 +4,16 @@
 //! from commands that can be repeated, such as AUTH and SELECT.
 
 use crate::reads::is_replica_read;
+use connector::is_blocking_pop;
 use std::collections::VecDeque;
-use wire::command::{self, CommandId, Group};
+use wire::command::{self, Command, CommandId, Group, flag};
 use wire::reply_scanner::StreamScanner;
+use wire::resumable::Notice;
 
 /// The most bytes of commands that are kept to be repeated.
 const MAX_SETUP: usize = 8 << 10;
 /// The most unanswered requests that may change the state.
-const MAX_CHANGES: usize = 256;
+const MAX_CHANGES: usize = 16_384;
 
 /// What a request does to the state, unless it fails.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -54,6 +56,14 @@ pub(crate) struct ClientState {
     /// How many repeated commands the new server has yet to answer.
     repeating: usize,
     in_transaction: bool,
+    /// The number of the open transaction's MULTI, and whether a request has failed since.
+    multi: u64,
+    has_failed_in_transaction: bool,
+    last_command: Option<&'static Command>,
+    /// The number of its latest blocking pop, or 0.
+    last_pop: u64,
+    /// The servers share their script cache, so SCRIPT LOAD need not be repeated.
+    shares_scripts: bool,
     is_watching: bool,
     has_moved: bool,
     must_stay: bool,
@@ -118,40 +128,146 @@ impl ClientState {
         self.setup.iter().map(|(_, request)| &request[..])
     }
 
+    /// The new server has been sent the open transaction and the unanswered requests.
+    /// `covers_writes`: WAIT there covers the client's earlier writes.
+    pub(crate) fn on_resent(&mut self, covers_writes: bool) {
+        self.repeating = (self.answered - self.settled()) as usize;
+        self.has_moved &= !covers_writes;
+    }
+
+    pub(crate) fn set_shares_scripts(&mut self, shares_scripts: bool) {
+        self.shares_scripts = shares_scripts;
+    }
+}
+
+/// The progress of requests and replies.
+impl ClientState {
+    #[inline]
+    pub(crate) fn sent(&self) -> u64 {
+        self.sent
+    }
+
+    #[inline]
+    pub(crate) fn answered(&self) -> u64 {
+        self.answered
+    }
+
+    /// The last request that no new server has to be sent.
+    #[inline]
+    pub(crate) fn settled(&self) -> u64 {
+        if self.in_transaction { self.multi - 1 } else { self.answered }
+    }
+
+    /// The command of the last complete request, if it is a known one.
+    #[inline]
+    pub(crate) fn last_command(&self) -> Option<&'static Command> {
+        self.last_command
+    }
+
+    #[inline]
+    pub(crate) fn is_between_requests(&self) -> bool {
+        self.requests.is_idle()
+    }
+
+    #[inline]
+    pub(crate) fn is_between_replies(&self) -> bool {
+        self.replies.is_idle()
+    }
+
+    /// Whether it has ever sent a blocking pop.
+    pub(crate) fn is_worker(&self) -> bool {
+        self.last_pop > 0
+    }
+
+    /// Whether this input begins with a blocking pop.
+    pub(crate) fn begins_pop(&self, input: &[u8]) -> bool {
+        !self.is_pinned
+            && self.requests.is_idle()
+            && find_command(input).is_some_and(is_blocking_pop)
+    }
+
+    pub(crate) fn awaits_pop(&self) -> bool {
+        self.last_pop > self.answered
+    }
+
+    pub(crate) fn is_in_transaction(&self) -> bool {
+        self.in_transaction
+    }
+
+    pub(crate) fn is_watching(&self) -> bool {
+        self.is_watching
+    }
+
+    #[inline]
+    pub(crate) fn is_pinned(&self) -> bool {
+        self.is_pinned
+    }
+
+    /// Whether a new server that gets the requests after [`Self::settled`] would continue as the
+    /// old one. It might accept a command that the old one has refused to queue.
+    pub(crate) fn can_resume(&self) -> bool {
+        self.replies.is_idle() && !self.has_failed_in_transaction
+    }
+}
+
+/// Requests.
+impl ClientState {
     /// Takes bytes that are about to be sent to the server.
     pub(crate) fn on_requests(&mut self, mut bytes: &[u8]) -> Result<(), Disconnect> {
         // A WAIT has to be found in a moved client's requests, even if it cannot move again.
         while !bytes.is_empty() && (!self.is_pinned || self.has_moved) {
-            let is_array = !self.requests.is_idle() || bytes[0] == b'*';
-            let Some(Ok(end)) = is_array.then(|| self.requests.advance(bytes)) else {
-                self.pin();
-                return if self.has_moved { Err(Disconnect) } else { Ok(()) };
-            };
-            let (part, rest) = bytes.split_at(end.unwrap_or(bytes.len()));
-            if end.is_some() && self.head.is_empty() {
-                self.on_request(part)?;
-            } else {
-                self.head.extend(part.iter().take(MAX_SETUP + 1 - self.head.len()));
-                if end.is_some() {
-                    let head = std::mem::take(&mut self.head);
-                    self.on_request(&head)?;
-                }
-            }
-            bytes = rest;
+            let command = self.requests.is_idle().then(|| find_command(bytes)).flatten();
+            bytes = &bytes[self.on_request_part(bytes, command)?..];
         }
         Ok(())
     }
 
+    /// Takes such bytes up to the end of one request, and returns their number. If a request begins
+    /// there, `command` is what [`find_command`] has found.
+    #[inline]
+    pub(crate) fn on_request_part(
+        &mut self,
+        bytes: &[u8],
+        command: Option<&'static Command>,
+    ) -> Result<usize, Disconnect> {
+        let is_array = !self.requests.is_idle() || bytes[0] == b'*';
+        let Some(Ok(end)) = is_array.then(|| self.requests.advance(bytes)) else {
+            self.pin();
+            return if self.has_moved { Err(Disconnect) } else { Ok(bytes.len()) };
+        };
+        let part = &bytes[..end.unwrap_or(bytes.len())];
+        if end.is_some() && self.head.is_empty() {
+            self.on_request(part, command)?;
+        } else {
+            self.head.extend(part.iter().take(MAX_SETUP + 1 - self.head.len()));
+            if end.is_some() {
+                let head = std::mem::take(&mut self.head);
+                self.on_request(&head, find_command(&head))?;
+            }
+        }
+        Ok(part.len())
+    }
+
     /// `request` is complete, unless it is longer than [`MAX_SETUP`].
-    fn on_request(&mut self, request: &[u8]) -> Result<(), Disconnect> {
-        self.sent += 1;
-        let command = find_command(request);
+    fn on_request(
+        &mut self,
+        request: &[u8],
+        command: Option<&'static Command>,
+    ) -> Result<(), Disconnect> {
+        (self.sent, self.last_command) = (self.sent + 1, command);
         let id = command.map(|command| command.id);
+        if command.is_some_and(is_blocking_pop) {
+            self.last_pop = self.sent;
+        }
         // The new server would confirm earlier writes without knowing their offset.
         if self.has_moved && matches!(id, Some(CommandId::Wait | CommandId::Waitaof)) {
             return Err(Disconnect);
         }
-        let change = command.map_or(Some(Change::Pin), |command| change_of(command, request));
+        let change = match command {
+            Some(_) if self.shares_scripts && id == Some(CommandId::ScriptLoad) => None,
+            Some(command) => change_of(command, request),
+            None => Some(Change::Pin),
+        };
         let is_new = |change: &Change| match change {
             // A pipeline may have any number of them.
             Change::Stay => {
@@ -163,36 +279,63 @@ impl ClientState {
             return Ok(());
         };
         self.changes.push_back((self.sent, change));
-        if self.changes.len() > MAX_CHANGES || id == Some(CommandId::ClientReply) {
+        let has_no_reply = words(request).next().is_none_or(Notice::is_name);
+        if self.changes.len() > MAX_CHANGES || id == Some(CommandId::ClientReply) || has_no_reply {
+            self.pin();
+        }
+        Ok(())
+    }
+}
+
+/// Replies.
+impl ClientState {
+    /// Takes bytes from the server. Returns those that are for the client.
+    pub(crate) fn on_replies<'a>(&mut self, bytes: &'a [u8]) -> Result<&'a [u8], Disconnect> {
+        let (mut at, mut own) = (0, 0);
+        while at < bytes.len() && !self.is_pinned {
+            let is_own = self.is_repeating();
+            at += self.on_reply_part(&bytes[at..])?;
+            own = if is_own { at } else { own };
+        }
+        Ok(&bytes[own..])
+    }
+
+    /// Takes such bytes up to the end of one reply, and returns their number.
+    pub(crate) fn on_reply_part(&mut self, bytes: &[u8]) -> Result<usize, Disconnect> {
+        if self.replies.is_idle() {
+            self.has_failed = is_error(bytes);
+        }
+        match self.replies.advance(bytes) {
+            Ok(Some(len)) => return self.on_reply_end().map(|()| len),
+            Ok(None) => {}
+            Err(_) if self.is_repeating() => return Err(Disconnect),
+            Err(_) => self.pin(),
+        }
+        Ok(bytes.len())
+    }
+
+    #[inline]
+    pub(crate) fn on_whole_reply(&mut self, reply: &[u8]) -> Result<(), Disconnect> {
+        self.has_failed = is_error(reply);
+        self.on_reply_end()
+    }
+
+    #[inline]
+    fn on_reply_end(&mut self) -> Result<(), Disconnect> {
+        if self.is_repeating() {
+            self.repeating -= 1;
+            return if self.has_failed { Err(Disconnect) } else { Ok(()) };
+        } else if self.answered < self.sent {
+            self.on_reply();
+        } else {
             self.pin();
         }
         Ok(())
     }
 
-    /// Takes bytes from the server. Returns those that are for the client.
-    pub(crate) fn on_replies<'a>(&mut self, bytes: &'a [u8]) -> Result<&'a [u8], Disconnect> {
-        let (mut at, mut own) = (0, 0);
-        while at < bytes.len() && !self.is_pinned {
-            if self.replies.is_idle() {
-                self.has_failed = matches!(bytes[at], b'-' | b'!');
-            }
-            let end = self.replies.advance(&bytes[at..]);
-            at = end.as_ref().ok().copied().flatten().map_or(bytes.len(), |len| at + len);
-            match (end, self.is_repeating()) {
-                (Ok(end), true) if !self.has_failed => {
-                    (own, self.repeating) = (at, self.repeating - usize::from(end.is_some()));
-                }
-                (_, true) => return Err(Disconnect),
-                (Ok(Some(_)), false) if self.answered < self.sent => self.on_reply(),
-                (Ok(None), false) => {}
-                (_, false) => self.pin(),
-            }
-        }
-        Ok(&bytes[own..])
-    }
-
     fn on_reply(&mut self) {
         self.answered += 1;
+        self.has_failed_in_transaction |= self.has_failed && self.in_transaction;
         let is_changed = self.changes.front().is_some_and(|(number, _)| *number == self.answered);
         let Some((_, change)) = is_changed.then(|| self.changes.pop_front()).flatten() else {
             return;
@@ -202,7 +345,7 @@ impl ClientState {
             Change::Exec if self.in_transaction => self.end_transaction(),
             Change::Stay => self.must_stay = true,
             _ if self.has_failed => {}
-            Change::Multi => self.in_transaction = true,
+            Change::Multi => (self.in_transaction, self.multi) = (true, self.answered),
             Change::Exec | Change::Discard => self.end_transaction(),
             Change::Watch => self.is_watching = true,
             Change::Unwatch => self.is_watching &= self.in_transaction,
@@ -213,11 +356,13 @@ impl ClientState {
 
     fn end_transaction(&mut self) {
         (self.in_transaction, self.is_watching) = (false, false);
+        self.has_failed_in_transaction = false;
     }
 
     fn record(&mut self, id: CommandId, request: Vec<u8>) {
-        // Some clients send SELECT before every command.
-        self.setup.pop_if(|(last, _)| *last == id && id == CommandId::Select);
+        // Some clients send SELECT before every command, or renew their token with AUTH.
+        let replaces = matches!(id, CommandId::Select | CommandId::Auth | CommandId::ClientSetname);
+        self.setup.pop_if(|(last, _)| *last == id && replaces);
         if matches!(id, CommandId::Readonly | CommandId::Readwrite) {
             self.prefers_replica = id == CommandId::Readonly;
             self.setup
@@ -235,18 +380,34 @@ impl ClientState {
     }
 }
 
-/// The command or subcommand of a request that is an array of bulk strings.
-fn find_command(request: &[u8]) -> Option<&'static command::Command> {
-    let lines = request.split(|byte| *byte == b'\n');
-    let mut words = lines.skip(2).step_by(2).map(<[u8]>::trim_ascii_end);
+fn is_error(reply: &[u8]) -> bool {
+    matches!(reply[0], b'-' | b'!')
+}
+
+/// The first words of a request that is an array of bulk strings.
+#[inline]
+fn words(request: &[u8]) -> impl Iterator<Item = &[u8]> {
+    request.split(|byte| *byte == b'\n').skip(2).step_by(2).map(<[u8]>::trim_ascii_end)
+}
+
+/// The command or subcommand with which such a request begins. If the server does not know the
+/// subcommand, that is the command.
+#[inline]
+pub(crate) fn find_command(request: &[u8]) -> Option<&'static Command> {
+    let mut words = words(request);
     let command = command::lookup(words.next()?)?;
     if command.subcommands.is_empty() {
         return Some(command);
     }
-    words.next().map_or(Some(command), |word| command::lookup_sub(command, word))
+    words.next().and_then(|word| command::lookup_sub(command, word)).or(Some(command))
 }
 
-fn change_of(command: &command::Command, request: &[u8]) -> Option<Change> {
+/// Whether a command that succeeds leaves its client in a state that cannot be restored.
+pub(crate) fn pins(command: &Command) -> bool {
+    change_of(command, &[]) == Some(Change::Pin)
+}
+
+fn change_of(command: &Command, request: &[u8]) -> Option<Change> {
     use CommandId::*;
     Some(match command.id {
         Auth | Hello | Select | ClientSetname | ClientSetinfo | ClientCapa | ClientNoEvict
@@ -265,6 +426,7 @@ fn change_of(command: &command::Command, request: &[u8]) -> Option<Change> {
         }
         ScriptDebug | Debug | Monitor | Sync | Psync | Replconf | DeploymentLogin => Change::Pin,
         Ping | Echo | Publish | Spublish | ClientGetname | ClientInfo | ClientList => return None,
+        _ if command.parent == Some(Pubsub) || command.flags.has(flag::ADMIN) => return None,
         _ if matches!(command.group, Group::Connection | Group::Pubsub) => Change::Pin,
         _ => return None,
     })
@@ -313,6 +475,7 @@ mod tests {
             ("CLIENT MAINT_NOTIFICATIONS ON=-ERR;", true),
             ("CLIENT REPLY SKIP=-ERR;", false),
             ("RENAMED 1=+OK;", false),
+            ("holdfast:notice 1, GET=-ERR;", false),
             ("WAIT 1 0=:1;", false),
             ("HSCAN h 0=*2;$1;7;*0;", false),
             ("SCRIPT LOAD return=$1;a;, MEMORY USAGE k=:1;", true),

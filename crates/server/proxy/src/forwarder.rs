@@ -2,16 +2,20 @@
 //!
 //! When the primary changes, its clients are disconnected. If the change was announced, their
 //! requests wait instead, and those that [can be moved](ClientState) continue on the new primary.
+//! The clients of a replica set are [resumed](Resumption) after any loss of their server.
 //! A primary in the same process gets the sockets of new clients, so that nothing is copied.
 
 mod replica_reads;
+mod traffic;
 
-use crate::client_state::{ClientState, Disconnect};
-use crate::greeting::{Greeting, Transport};
-use crate::pairs::{Client, End, Pairs};
+use crate::client::Client;
+use crate::client_state::ClientState;
+use crate::greeting::{Greeting, Purpose, Transport};
+use crate::pairs::{End, Pairs};
 use crate::ports::Ports;
 use crate::readers::{Failure, Readers};
-use connector::{ConnectAttempt, HoldRoute, ReplicaSetRoute, Route, RouteTls, Target};
+use crate::resumption::{Budget, Resumption};
+use connector::{ConnectAttempt, DRAIN_TIME, HoldRoute, ReplicaSetRoute, Route, RouteTls, Target};
 use core::net::IpAddr;
 use machine::{
     Action, Address, ConnId, Detail, Event, Instant, Level, Machine, Now, Out, Peer, Span, Status,
@@ -34,8 +38,10 @@ pub struct Setup {
     pub moves_clients: bool,
 }
 
-/// Tells a proxy that its process is about to exit. It then closes its ports, and each client
-/// once that has its replies: a reply that is cut off may be the only copy of a popped element.
+/// Tells a proxy that its process is about to exit. It ends its clients' blocking pops, and serves
+/// the other requests for [`DRAIN_TIME`] if there were any. It then closes its ports, and each
+/// client once that has its replies: a reply that is cut off may be the only copy of a popped
+/// element.
 pub struct CloseClients;
 
 /// How long an exit waits for those replies.
@@ -75,10 +81,18 @@ pub struct Forwarder {
     /// The client of each connection attempt.
     attempts: BTreeMap<Token, ConnId>,
     count: u64,
+    /// The memory for the requests that may have to be sent again.
+    budget: Budget,
+    /// When the clients are closed before an exit. Until then, none may pop a job.
+    drain_end: Option<Instant>,
+    /// It is closing them, so none is resumed.
+    is_exiting: bool,
 }
 
 /// How long a client waits for a server; long enough for a failover.
 const CONNECT_TIMEOUT: Span = Span::secs(5);
+/// The same for a client that is being resumed; long enough for several failovers.
+const RESUME_TIMEOUT: Span = Span::secs(30);
 /// How long requests wait for an announced failover.
 const HOLD_TIME: Span = Span::secs(1);
 /// Delay between connection attempts.
@@ -144,6 +158,9 @@ impl Forwarder {
             closing: BTreeSet::new(),
             attempts: BTreeMap::new(),
             count: 0,
+            budget: Budget::default(),
+            drain_end: None,
+            is_exiting: false,
         }
     }
 
@@ -166,8 +183,33 @@ impl Forwarder {
         }
     }
 
+    /// Disconnects the clients that wait for a job, each with the job if one has been popped.
+    fn begin_drain(&mut self, now: Instant, out: &mut Out) {
+        let mut has_workers = self.waiting.values().any(|own| own.client.state.is_worker());
+        let waiting = self.waiting.iter().filter(|(_, own)| own.client.state.awaits_pop());
+        for conn in waiting.map(|(conn, _)| *conn).collect::<Vec<ConnId>>() {
+            self.closed(conn, now, out);
+            out.close(conn);
+        }
+        for route in self.ports.open_routes().cloned().collect::<Vec<Route>>() {
+            for conn in self.pairs.of(&route.name) {
+                let Some(Client { state, .. }) = self.pairs.client_mut(conn) else { continue };
+                has_workers |= state.is_worker();
+                if state.awaits_pop() {
+                    self.finished(conn, now, out);
+                }
+            }
+        }
+        if has_workers {
+            self.drain_end = Some(now + DRAIN_TIME);
+        } else {
+            self.close_clients(now, out);
+        }
+    }
+
     fn close_clients(&mut self, now: Instant, out: &mut Out) {
         self.holds.clear();
+        self.is_exiting = true;
         for conn in self.waiting.keys().copied().collect::<Vec<ConnId>>() {
             self.closed(conn, now, out);
             out.close(conn);
@@ -188,22 +230,29 @@ impl Forwarder {
         }
     }
 
-    /// Takes a client from its server. It waits for the next one if it can be moved there.
+    /// Ends the pair of this end, whose other end is gone. A client waits for the next server if it
+    /// can continue there.
     fn detach(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
+        self.recall_reads(conn, now, out);
         let is_client = self.pairs.client_mut(conn).is_some();
         let client = if is_client { Some(conn) } else { self.pairs.other(conn) };
         let is_answered = client.is_none_or(|client| self.readers.remove(client, now, out));
         let end = self.pairs.remove(conn).filter(|end| is_answered && !end.finished);
-        let client = end.and_then(|end| end.client);
-        match client
-            .filter(|client| self.holds.contains_key(&client.route) && client.state.can_move())
-        {
-            Some(client) => self.wait(conn, WaitingClient::new(client, now), out),
-            None => {
-                self.closing.extend(is_client.then_some(conn));
-                out.close_after_flush(conn);
+        if let Some(mut client) = end.and_then(|end| end.client).filter(|_| !self.is_exiting) {
+            let is_planned = self.holds.contains_key(&client.route) && client.state.can_move();
+            let since = match &mut client.resumption {
+                Some(resumption) => resumption.interrupt(&client.state, is_planned, now),
+                None => is_planned.then_some(now),
+            };
+            if let Some(since) = since {
+                self.waiting.insert(conn, WaitingClient::new(client, since));
+                // A server that closes each connection at once is asked less and less often.
+                let delay = Span(now.since(since).0 / 4).min(Span(RETRY_DELAY.0 * 4));
+                return self.reschedule(conn, now + delay);
             }
         }
+        self.closing.extend(is_client.then_some(conn));
+        out.close_after_flush(conn);
     }
 
     fn wait(&mut self, conn: ConnId, waiting: WaitingClient, out: &mut Out) {
@@ -271,13 +320,15 @@ impl Forwarder {
         if let Some(old) = waiting.reach.take() {
             self.attempts.remove(&old.token());
         }
-        let late = waiting.since + CONNECT_TIMEOUT;
+        let is_interrupted = waiting.client.is_interrupted();
+        let late = waiting.since + if is_interrupted { RESUME_TIMEOUT } else { CONNECT_TIMEOUT };
         let route = self.ports.route(&waiting.client.route).filter(|_| now < late);
         let Some(Route { target, listener, .. }) = route else {
             let text =
                 format!("-MASTERDOWN The primary of '{}' is not there\r\n", waiting.client.route);
             self.forget(conn);
-            out.queue(conn, text.as_bytes());
+            // An error would tell the client that its request has not run.
+            out.queue(conn, if is_interrupted { &[] } else { text.as_bytes() });
             return out.close_after_flush(conn);
         };
         if let Some(until) = self.holds.get(&waiting.client.route).filter(|until| now < **until) {
@@ -343,16 +394,29 @@ impl Forwarder {
             self.ports.drop_listeners(&waiting.client.route, out);
             return out.close(client);
         }
-        if let Some(route) = &self.replica_set {
-            let mut requests = Vec::new();
-            waiting.client.greeting =
-                Greeting::begin(&waiting.client.transport, &route.tls, false, &mut requests);
-            out.queue(server, &requests);
-        }
-        waiting.client.state.on_connected().for_each(|request| out.queue(server, request));
+        self.greet(&mut waiting.client, server, out);
         self.pairs.insert(client, server, waiting.client);
         // Input that arrived while connecting is still buffered.
         out.act(Action::ResumeReads { conn: client });
+    }
+
+    /// Sends a client's new server what has to precede its requests.
+    fn greet(&self, client: &mut Client, server: ConnId, out: &mut Out) {
+        if let Some(route) = &self.replica_set {
+            let is_readable = client.uses_tls() || route.tls == RouteTls::Off;
+            let is_new = client.state.sent() == 0 && client.resumption.is_none();
+            if is_readable && is_new && !client.state.is_pinned() {
+                client.resumption = Some(Resumption::new(self.budget.clone()));
+            }
+            client.state.set_shares_scripts(route.shares_scripts);
+            let previous = client.resumption.as_ref().map(Resumption::connection_name);
+            let (purpose, mut requests) =
+                (previous.map_or(Purpose::Forwarding, Purpose::Resuming), Vec::new());
+            client.greeting =
+                Greeting::begin(&client.transport, &route.tls, purpose, &mut requests);
+            out.queue(server, &requests);
+        }
+        client.state.on_connected().for_each(|request| out.queue(server, request));
     }
 
     fn resolved(&mut self, token: Token, addresses: &[IpAddr], now: Instant, out: &mut Out) {
@@ -364,92 +428,20 @@ impl Forwarder {
         }
     }
 
-    fn received(&mut self, conn: ConnId, bytes: &[u8], now: Instant, out: &mut Out) {
-        let Some(&mut End { other, finished: false, .. }) = self.pairs.end_mut(conn) else {
-            // The server is not connected yet, or the client is being closed.
-            return out.act(Action::PauseReads { conn });
-        };
-        let forwarded = match self.pairs.client_mut(conn) {
-            Some(Client { route, state, greeting, .. }) => {
-                let is_held = self.holds.contains_key(route) && state.can_wait();
-                if is_held || state.is_repeating() || greeting.blocks_requests() {
-                    return out.act(Action::PauseReads { conn });
-                } else if state.prefers_replica() || self.readers.is_busy(conn) {
-                    return self.split_requests(conn, other, bytes, now, out);
-                }
-                out.consumed(bytes.len());
-                state.on_requests(bytes).map(|()| bytes)
-            }
-            None => self.replies_for(other, bytes, out),
-        };
-        self.forward(conn, other, forwarded, now, out);
-    }
-
-    /// Passes bytes from one end of a pair to the other, or ends the pair.
-    #[inline]
-    fn forward(
-        &mut self,
-        conn: ConnId,
-        other: ConnId,
-        bytes: Result<&[u8], Disconnect>,
-        now: Instant,
-        out: &mut Out,
-    ) {
-        let Ok(bytes) = bytes else {
-            self.pairs.remove(conn);
-            for end in [conn, other] {
-                self.readers.remove(end, now, out);
-                out.close_after_flush(end);
-            }
-            return;
-        };
-        out.queue(other, bytes);
-        if out.queued(other) > MAX_QUEUED {
-            out.act(Action::PauseReads { conn });
-            out.notify_when_drained(other);
-        }
-    }
-
-    /// The part of a server's output that is for its client.
-    fn replies_for<'a>(
-        &mut self,
-        conn: ConnId,
-        bytes: &'a [u8],
-        out: &mut Out,
-    ) -> Result<&'a [u8], Disconnect> {
-        out.consumed(bytes.len());
-        let Client { state, greeting, awaits_primary, .. } =
-            self.pairs.client_mut(conn).ok_or(Disconnect)?;
-        let (was_blocked, could_wait) =
-            (state.is_repeating() || greeting.blocks_requests(), state.can_wait());
-        let taken = greeting.take_replies(bytes).map_err(|refusal| {
-            out.queue(conn, refusal);
-            Disconnect
-        })?;
-        if greeting.is_pending() {
-            out.consumed(taken);
-            return Ok(&[]);
-        }
-        let bytes = state.on_replies(&bytes[taken..])?;
-        // A transaction that has turned out to be open may still end before the failover.
-        let is_released = could_wait && !state.can_wait() && !self.holds.is_empty();
-        let is_drained = *awaits_primary && !state.awaits_replies();
-        *awaits_primary &= !is_drained;
-        if was_blocked && !state.is_repeating() || is_released || is_drained {
-            out.act(Action::ResumeReads { conn });
-        }
-        Ok(bytes)
-    }
-
     /// A client that half-closes still gets its replies: the half-close is forwarded after its
     /// requests, and the server closes the connection when it has replied.
     fn finished(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
         self.leave_replica(conn, Failure::None, now, out);
-        let Some(client) = self.pairs.end_mut(conn).filter(|end| end.client.is_some()) else {
+        let Some(End { other, client: Some(client), finished }) = self.pairs.end_mut(conn) else {
             return out.close(conn);
         };
-        client.finished = true;
-        out.notify_when_drained(client.other);
+        *finished = true;
+        if let Some(resumption) = &mut client.resumption {
+            let mut notice = Vec::new();
+            resumption.end_log(&client.state, &mut notice);
+            out.queue(*other, &notice);
+        }
+        out.notify_when_drained(*other);
     }
 
     fn drained(&mut self, conn: ConnId, out: &mut Out) {
@@ -478,6 +470,9 @@ impl Forwarder {
     }
 
     fn wake(&mut self, now: Instant, out: &mut Out) {
+        if self.drain_end.take_if(|end| *end <= now).is_some() {
+            self.close_clients(now, out);
+        }
         for (route, _) in self.holds.extract_if(.., |_, until| *until <= now) {
             for conn in self.pairs.of(&route) {
                 out.act(Action::ResumeReads { conn });
@@ -525,7 +520,7 @@ impl Machine for Forwarder {
                 } else if let Some(route) = message.downcast_ref::<ReplicaSetRoute>() {
                     self.replica_set = Some(route.clone());
                 } else if message.is::<CloseClients>() {
-                    self.close_clients(mono, out);
+                    self.begin_drain(mono, out);
                 } else if let Ok(route) = message.downcast::<Route>() {
                     self.owner = from;
                     self.change(*route, mono, out);
@@ -544,6 +539,7 @@ impl Machine for Forwarder {
     fn status(&mut self, _: Now, _: Detail, _: &mut Out) -> Status {
         let is_closed = self.ports.open_routes().next().is_none();
         let not_ready = is_closed.then_some("no primary known, or port in use");
+        let not_ready = not_ready.or(self.drain_end.map(|_| "shutting down"));
         let mut status = Status { not_ready, ..Status::default() };
         status.field("proxy_clients", self.pairs.count() + self.waiting.len() + self.closing.len());
         status.field("proxy_waiting_clients", self.waiting.len());
@@ -556,7 +552,7 @@ impl Machine for Forwarder {
 
     fn deadline(&self) -> Option<Instant> {
         let next = self.due.first().map(|(next, _)| *next);
-        let timers = [next, self.ports.again(), self.readers.deadline()];
+        let timers = [next, self.ports.again(), self.readers.deadline(), self.drain_end];
         timers.into_iter().flatten().chain(self.holds.values().copied()).min()
     }
 }

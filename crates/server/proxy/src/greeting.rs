@@ -4,6 +4,7 @@
 use connector::RouteTls;
 use machine::ClientCertificate;
 use wire::request::encode;
+use wire::resumable::{self, CLOSED_ON_PURPOSE, SHARED_CURSORS};
 
 /// The longest reply, which is that of protected mode.
 const MAX_LINE: usize = 4096;
@@ -17,28 +18,58 @@ pub(crate) enum Transport {
     Decrypted(Option<ClientCertificate>),
 }
 
+/// What a connection to a server is for.
+#[derive(Clone, Copy)]
+pub(crate) enum Purpose<'p> {
+    Forwarding,
+    /// Reads on a replica.
+    Reading,
+    /// A client that can be resumed, with the name of its previous connection.
+    Resuming(&'p [u8]),
+}
+
+/// What a server has said about a resumable connection.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct ConnectionName {
+    pub(crate) name: Vec<u8>,
+    pub(crate) shares_cursors: bool,
+}
+
+impl ConnectionName {
+    fn parse(line: &[u8]) -> Option<Self> {
+        let mut words = line.strip_prefix(b"+OK ")?.trim_ascii_end().split(|byte| *byte == b' ');
+        let name = words.next()?.to_vec();
+        Some(ConnectionName { name, shares_cursors: words.next()? == SHARED_CURSORS.as_bytes() })
+    }
+}
+
 /// The replies that a server has yet to send. Each is one line.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Greeting {
     left: u8,
     /// Until it has ended, the connection may have the permissions of the proxy.
     is_privileged: bool,
+    name: Option<ConnectionName>,
 }
 
 impl Greeting {
-    /// Appends the requests for a new connection. `reads`: it is for reads on a replica.
+    /// Appends the requests for a new connection.
     pub(crate) fn begin(
         transport: &Transport,
         tls: &RouteTls,
-        reads: bool,
+        purpose: Purpose<'_>,
         into: &mut Vec<u8>,
     ) -> Self {
-        let mut words = vec!["DEPLOYMENT", "PROXIED"];
-        words.extend(reads.then_some("READONLY"));
+        let mut words: Vec<&[u8]> = vec![b"DEPLOYMENT", b"PROXIED"];
+        match purpose {
+            Purpose::Forwarding => {}
+            Purpose::Reading => words.push(b"READONLY"),
+            Purpose::Resuming(previous) => words.extend([resumable::OPTION.as_bytes(), previous]),
+        }
         let left = match (transport, tls) {
             (Transport::Plain, RouteTls::Off) => {
                 encode(&words, into);
-                return Greeting { left: 1, is_privileged: false };
+                return Greeting { left: 1, ..Greeting::default() };
             }
             (Transport::Plain, _) => return Greeting::default(),
             (Transport::Decrypted(Some(certificate)), RouteTls::DecryptWithUsers(credentials)) => {
@@ -55,12 +86,17 @@ impl Greeting {
                 2 + u8::from(credentials.is_some())
             }
             (Transport::Decrypted(_), _) => {
-                words.push("NOUSER");
+                words.insert(2, b"NOUSER");
                 encode(&words, into);
                 1
             }
         };
-        Greeting { left, is_privileged: true }
+        Greeting { left, is_privileged: true, name: None }
+    }
+
+    /// What the server has called the connection, if it has made it resumable.
+    pub(crate) fn take_name(&mut self) -> Option<ConnectionName> {
+        self.name.take()
     }
 
     #[inline]
@@ -88,9 +124,12 @@ impl Greeting {
             // A server of an earlier release serves the client as it always has.
             let is_unknown = !self.is_privileged && line.starts_with(b"-ERR unknown ");
             let needs_no_password = self.left == 2 && line.starts_with(b"-ERR AUTH ");
-            if line != b"+OK\r\n" && !is_unknown && !needs_no_password {
+            if line[1..].starts_with(CLOSED_ON_PURPOSE.as_bytes()) {
+                return Err(&[]);
+            } else if !line.starts_with(b"+OK") && !is_unknown && !needs_no_password {
                 return Err(line);
             }
+            self.name = self.name.take().or_else(|| ConnectionName::parse(line));
             (at, self.left) = (at + line.len(), self.left - 1);
         }
         Ok(at)
@@ -104,12 +143,18 @@ mod tests {
     #[test]
     fn only_a_connection_without_privileges_outlasts_an_unknown_command() {
         let unknown = b"-ERR unknown subcommand 'PROXIED'\r\n+PONG\r\n";
-        let mut plain = Greeting::begin(&Transport::Plain, &RouteTls::Off, false, &mut Vec::new());
+        let mut plain = Greeting::begin(
+            &Transport::Plain,
+            &RouteTls::Off,
+            Purpose::Forwarding,
+            &mut Vec::new(),
+        );
         assert_eq!(plain.clone().take_replies(b"-DENIED no\r\n"), Err(&b"-DENIED no\r\n"[..]));
         assert_eq!(plain.take_replies(&unknown[..9]), Ok(0));
         assert_eq!(plain.take_replies(unknown), Ok(unknown.len() - 7));
         let transport = Transport::Decrypted(None);
-        let mut decrypted = Greeting::begin(&transport, &RouteTls::Decrypt, false, &mut Vec::new());
+        let mut decrypted =
+            Greeting::begin(&transport, &RouteTls::Decrypt, Purpose::Forwarding, &mut Vec::new());
         assert!(decrypted.take_replies(unknown).is_err() && decrypted.blocks_requests());
     }
 }

@@ -1,34 +1,10 @@
 //! Pairs of client and server connections that the forwarder copies between.
 
-use crate::client_state::ClientState;
-use crate::greeting::{Greeting, Transport};
-use core::net::IpAddr;
+use crate::client::Client;
 use machine::ConnId;
 
-/// A client of a port.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Client {
-    /// The name of the port's route.
-    pub(crate) route: String,
-    /// For a remote client: the address of this host that it connected to.
-    pub(crate) entry: Option<IpAddr>,
-    pub(crate) state: ClientState,
-    pub(crate) transport: Transport,
-    pub(crate) greeting: Greeting,
-    /// Its next request waits until the primary, or the replica, has answered the earlier ones.
-    pub(crate) awaits_primary: bool,
-    pub(crate) awaits_replica: bool,
-}
-
-impl Client {
-    /// Whether the proxy connects to the servers with TLS for it.
-    pub(crate) fn uses_tls(&self) -> bool {
-        matches!(self.transport, Transport::Decrypted(_))
-    }
-}
-
 /// One end of a pair.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct End {
     /// The opposite end.
     pub(crate) other: ConnId,

@@ -3,8 +3,8 @@
 //! A read is kept until the replica has answered it. After any failure the primary gets the reads
 //! that are left, so the client notices only a delay.
 
-use crate::greeting::Greeting;
-use crate::pairs::Client;
+use crate::client::Client;
+use crate::greeting::{Greeting, Purpose};
 use connector::{ConnectAttempt, RouteTls, Target};
 use core::net::IpAddr;
 use machine::{ConnId, Instant, Out, Span, Token};
@@ -168,7 +168,12 @@ impl Readers {
                 out,
             ),
             conn: None,
-            greeting: Greeting::begin(&client.transport, replica.tls, true, &mut unsent),
+            greeting: Greeting::begin(
+                &client.transport,
+                replica.tls,
+                Purpose::Reading,
+                &mut unsent,
+            ),
             setup_version: 0,
             setup_replies: 0,
             unsent,

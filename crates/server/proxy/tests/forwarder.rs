@@ -1,6 +1,6 @@
 //! The forwarder, which connects clients of a port to the current primary, on virtual time.
 
-use connector::{HoldRoute, Route, Target};
+use connector::{HoldRoute, ReplicaSetRoute, Route, RouteTls, Target};
 use machine::{
     Action, Address, CloseReason, ConnId, Detail, Event, Machine, NetError, Now, Out, Peer, Span,
     Stopwatch, Token,
@@ -366,4 +366,171 @@ fn before_an_exit_a_client_gets_its_replies_and_sends_no_further_request() {
             bench.call(Event::Closed { conn: CLIENT, why: CloseReason::Local });
         }
     }
+}
+
+#[test]
+fn before_an_exit_a_worker_can_record_its_last_job_but_pops_no_further_one() {
+    let (mut bench, recording, its_server) = (Bench::new(), ConnId(3), ConnId(4));
+    for (client, server) in [(CLIENT, SERVER), (recording, its_server)] {
+        bench.accept(client);
+        bench.connect(server);
+    }
+    let pop = encode("BRPOP jobs 1");
+    bench.pass_on(CLIENT, SERVER, &pop);
+    bench.pass_on(SERVER, CLIENT, "*2\r\n+jobs\r\n+first\r\n");
+    bench.call(Event::Message { from: Address(0), message: Box::new(CloseClients) });
+    bench.pass(200);
+    assert_eq!(bench.pass_on(CLIENT, SERVER, &pop), "");
+    assert_eq!(bench.pass_on(recording, its_server, INCR), INCR);
+    bench.pass_on(its_server, recording, ":1\r\n");
+    assert!(!bench.closes(recording));
+    bench.pass(50);
+    assert!(bench.closes(recording));
+}
+
+/// Requests that are separated by `; `.
+fn encode(lines: &str) -> String {
+    let bytes = lines.split("; ").flat_map(sim::local_client::request);
+    String::from_utf8(bytes.collect()).expect("text")
+}
+
+const GREETED: &str = "+OK name shared-cursors\r\n";
+const NEXT_SERVER: ConnId = ConnId(3);
+
+impl Bench {
+    fn in_replica_set() -> Self {
+        let mut bench = Bench::new();
+        let route = ReplicaSetRoute {
+            read_port: 0,
+            replica: None,
+            tls: RouteTls::Off,
+            shares_scripts: true,
+        };
+        bench.call(Event::Message { from: Address(0), message: Box::new(route) });
+        bench.accept(CLIENT);
+        bench.connect(SERVER);
+        bench.sent_to(SERVER);
+        bench
+    }
+
+    /// The client has the reply log 7, and has written once.
+    fn logging() -> Self {
+        let mut bench = Bench::in_replica_set();
+        assert_eq!(bench.pass_on(CLIENT, SERVER, INCR), encode("DEPLOYMENT REPLIES OPEN"));
+        assert_eq!(bench.pass_on(SERVER, CLIENT, &format!("{GREETED}:7\r\n")), "");
+        assert_eq!(bench.pass_on(CLIENT, SERVER, INCR), INCR);
+        assert_eq!(bench.pass_on(SERVER, CLIENT, ":1\r\n"), ":1\r\n");
+        bench
+    }
+
+    /// Returns whether the client has been connected to the next server.
+    fn lose_server(&mut self) -> bool {
+        self.call(Event::Closed { conn: SERVER, why: CloseReason::Remote });
+        self.pass(0);
+        let is_kept = !self.closes(CLIENT);
+        if is_kept {
+            self.connect(NEXT_SERVER);
+            assert_eq!(self.sent_to(NEXT_SERVER), encode("DEPLOYMENT PROXIED RESUMABLE name"));
+        }
+        is_kept
+    }
+}
+
+#[test]
+fn only_the_requests_that_have_not_run_are_sent_again_in_their_database() {
+    let mut bench = Bench::logging();
+    bench.pass_on(CLIENT, SERVER, &encode("INCR a; SELECT 2; INCR b; BLPOP c 5"));
+    assert_eq!(bench.pass_on(SERVER, CLIENT, ":1\r\n+O"), ":1\r\n");
+    bench.pass(2000);
+    assert!(bench.lose_server());
+    let fetch = bench.pass_on(NEXT_SERVER, NEXT_SERVER, GREETED);
+    assert_eq!(fetch, encode("DEPLOYMENT REPLIES FETCH 7 2"));
+    assert_eq!(bench.pass_on(NEXT_SERVER, CLIENT, "$9\r\n+OK\r\n:5\r\n\r\n"), "+OK\r\n:5\r\n");
+    assert_eq!(bench.sent_to(NEXT_SERVER), encode("SELECT 2"));
+    bench.pass(1000);
+    assert_eq!(
+        bench.pass_on(NEXT_SERVER, NEXT_SERVER, "+OK\r\n"),
+        encode("DEPLOYMENT REPLIES OPEN")
+    );
+    assert_eq!(bench.pass_on(NEXT_SERVER, NEXT_SERVER, ":8\r\n"), encode("BLPOP c 4.000"));
+    assert!(bench.has_resumed() && !bench.closes(CLIENT));
+}
+
+#[test]
+fn a_client_is_disconnected_if_a_request_in_flight_cannot_be_repeated() {
+    for (requests, replies, is_kept) in [
+        ("MULTI; INCR a", "+OK\r\n+QUEUED\r\n", true),
+        ("MULTI; INCR a", "+OK\r\n-OOM\r\n", false),
+        ("CONFIG SET maxmemory 1", "", false),
+        ("CONFIG SET maxmemory 1", "+OK\r\n", true),
+        ("MIGRATE h 1 k 0 1", "", false),
+        ("RENAMED", "", false),
+        ("CLIENT MAINT_NOTIFICATIONS ON", "", true),
+        ("CLIENT ID", ":4\r\n", false),
+        ("AUTH token", "+OK\r\n", false),
+        ("GET a", &format!("$2000000\r\n{}", "x".repeat(1 << 20)), false),
+    ] {
+        let mut bench = Bench::logging();
+        bench.pass_on(CLIENT, SERVER, &encode(requests));
+        bench.pass_on(SERVER, CLIENT, replies);
+        assert_eq!(bench.lose_server(), is_kept, "{requests}");
+    }
+}
+
+#[test]
+fn an_unknown_outcome_ends_the_connection_without_an_error() {
+    let unknown = format!("{GREETED}-ERR The outcome of these requests is unknown\r\n");
+    for replies in
+        [&unknown, "-ERR max number of clients reached\r\n", "-ERR unknown subcommand\r\n+OK\r\n"]
+    {
+        let mut bench = Bench::logging();
+        bench.pass_on(CLIENT, SERVER, INCR);
+        assert!(bench.lose_server());
+        assert_eq!(bench.pass_on(NEXT_SERVER, CLIENT, replies), "");
+        assert!(bench.closes(CLIENT) && !bench.sent_to(NEXT_SERVER).contains("INCR"));
+    }
+    let mut bench = Bench::logging();
+    bench.pass_on(CLIENT, SERVER, INCR);
+    bench.route(6380, 0);
+    for (millis, is_closed) in [(0, false), (29_999, false), (1, true)] {
+        bench.pass(millis);
+        assert_eq!((bench.closes(CLIENT), bench.sent_to(CLIENT)), (is_closed, String::new()));
+    }
+}
+
+#[test]
+fn a_cursor_continues_only_on_a_server_that_shares_it() {
+    for (greeting, is_kept) in [(GREETED, true), ("+OK other -\r\n", false)] {
+        let mut bench = Bench::logging();
+        bench.pass_on(CLIENT, SERVER, &encode("SCAN 0"));
+        assert!(bench.lose_server());
+        bench.pass_on(NEXT_SERVER, CLIENT, greeting);
+        assert_eq!(bench.closes(CLIENT), !is_kept);
+    }
+}
+
+#[test]
+fn a_server_of_an_earlier_release_gets_no_notice() {
+    let mut bench = Bench::in_replica_set();
+    bench.pass_on(CLIENT, SERVER, &encode("WATCH k"));
+    bench.pass_on(SERVER, CLIENT, &format!("{GREETED}+OK\r\n"));
+    assert!(bench.lose_server());
+    assert_eq!(bench.pass_on(NEXT_SERVER, NEXT_SERVER, "-ERR unknown subcommand\r\n"), "");
+    assert!(bench.closes(CLIENT));
+
+    for (greeting, notice) in [(GREETED, "holdfast:notice leave; "), ("-ERR unknown \r\n", "")] {
+        let mut bench = Bench::in_replica_set();
+        assert_eq!(bench.pass_on(CLIENT, SERVER, &encode("CLIENT ID")), "");
+        bench.pass_on(SERVER, CLIENT, greeting);
+        let sent = bench.pass_on(CLIENT, SERVER, &encode("CLIENT ID"));
+        assert_eq!(sent, encode(&format!("{notice}CLIENT ID")));
+    }
+}
+
+#[test]
+fn a_large_reply_is_acknowledged_at_once() {
+    let mut bench = Bench::logging();
+    bench.pass_on(CLIENT, SERVER, &encode("LPOP jobs"));
+    let reply = format!("+{}\r\n", "x".repeat(2000));
+    assert_eq!(bench.pass_on(SERVER, SERVER, &reply), encode("holdfast:notice 2"));
 }

@@ -157,7 +157,7 @@ pub enum PsyncDecision {
 pub struct Replicas {
     by_conn: BTreeMap<ConnId, Replica>,
     /// A Holdfast replica has come online.
-    joined: bool,
+    joins: u64,
 }
 
 impl Replicas {
@@ -272,7 +272,7 @@ impl Replicas {
         }
         if replica.stage == ReplicaState::Loading && !replica.snapshot_only {
             replica.stage = ReplicaState::Online;
-            self.joined |= replica.holdfast;
+            self.joins += u64::from(replica.holdfast);
         }
         if let [.., b"COPY", report] = words
             && let Some(copy) = CopyReport::parse(report)
@@ -304,7 +304,7 @@ impl Replicas {
                 replica.stage = ReplicaState::Online;
                 replica.offset = position;
                 replica.acked = position;
-                self.joined |= replica.holdfast;
+                self.joins += u64::from(replica.holdfast);
                 PsyncDecision::Continue
             }
             _ => {
@@ -323,9 +323,9 @@ impl Replicas {
         replica.stage = ReplicaState::WaitBgsaveStart;
     }
 
-    /// Whether a Holdfast replica has come online since the last call.
-    pub fn take_joined(&mut self) -> bool {
-        core::mem::take(&mut self.joined)
+    /// How often a Holdfast replica has come online.
+    pub fn joins(&self) -> u64 {
+        self.joins
     }
 
     /// Sets [`Replica::ahead`].
@@ -371,7 +371,7 @@ impl Replicas {
             let is_online = !marked && !replica.snapshot_only;
             replica.stage = if is_online { ReplicaState::Online } else { ReplicaState::Loading };
             replica.last_seen = now;
-            self.joined |= is_online && replica.holdfast;
+            self.joins += u64::from(is_online && replica.holdfast);
         }
     }
 

@@ -39,12 +39,6 @@ impl Deployment {
         }
     }
 
-    fn signal(&self, indexes: &[usize], signal: Signal) {
-        for index in indexes {
-            self.servers[*index].process.signal(signal);
-        }
-    }
-
     #[track_caller]
     fn expect_everywhere(&self, line: &str, text: &str) {
         self.servers.iter().for_each(|server| expect(server.port, line, text));

@@ -306,6 +306,7 @@ pub enum CommandId {
     DeploymentMerge,
     DeploymentOrder,
     DeploymentProxied,
+    DeploymentReplies,
     DeploymentReport,
     DeploymentSettings,
     Eventlog,

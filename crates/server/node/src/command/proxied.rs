@@ -8,7 +8,9 @@ use deployment::Settings;
 use machine::ClientCertificate;
 use session::{Awaited, Session};
 use wire::command::CommandId;
+use wire::number::parse_u64;
 use wire::reply::Reply;
+use wire::resumable;
 
 const SYNTAX: &str = "ERR syntax error";
 const NOT_SHARED: &str = "ERR This server shares no settings. It is in no deployment, or a member \
@@ -29,6 +31,7 @@ impl Node {
         let result = match id {
             CommandId::DeploymentReport => return self.deployment_report(words, session, cx),
             CommandId::DeploymentOrder => return self.deployment_order(words, session, cx),
+            CommandId::DeploymentReplies => return self.reply_log_command(words, session, cx),
             CommandId::DeploymentProxied => self.mark_proxied(words, session, cx),
             CommandId::DeploymentLogin => self.log_in_for_proxy(words, session, cx),
             CommandId::DeploymentMerge => self.exchange_settings(words, session, cx),
@@ -39,13 +42,21 @@ impl Node {
         }
     }
 
-    /// `DEPLOYMENT PROXIED [OFF | READONLY | NOUSER] ...`.
+    /// `DEPLOYMENT PROXIED [OFF | READONLY | NOUSER] ... [RESUMABLE previous-name]`.
     fn mark_proxied(
         &mut self,
         words: &[&[u8]],
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) -> Result<(), &'static str> {
+        let (words, previous) = match words {
+            [others @ .., option, name]
+                if option.eq_ignore_ascii_case(resumable::OPTION.as_bytes()) =>
+            {
+                (others, Some(*name))
+            }
+            _ => (words, None),
+        };
         let has =
             |option: &str| words.iter().any(|word| word.eq_ignore_ascii_case(option.as_bytes()));
         let options @ [is_off, reads, has_no_user] = ["off", "readonly", "nouser"].map(has);
@@ -62,8 +73,26 @@ impl Node {
             session.log_out(self.config.admission.acl.default_user());
             self.note_login(session, cx.now);
         }
-        Reply::new(cx.buffer, session.protocol).ok();
+        let reply = previous.map_or(Ok("OK".into()), |name| self.make_resumable(name, session))?;
+        Reply::new(cx.buffer, session.protocol).simple(&reply);
         Ok(())
+    }
+
+    /// Returns the reply, which names the connection.
+    fn make_resumable(
+        &self,
+        previous: &[u8],
+        session: &mut Session,
+    ) -> Result<String, &'static str> {
+        let client = previous.strip_prefix(self.run_id.as_bytes()).and_then(parse_u64);
+        if client.is_some_and(|client| self.retirements.was_disconnected(client)) {
+            return Err(resumable::CLOSED_ON_PURPOSE);
+        } else if !self.config.is_declared() {
+            return Ok("OK".into());
+        }
+        session.resumable.get_or_insert_default();
+        let cursors = if self.has_shared_hash_seed() { resumable::SHARED_CURSORS } else { "-" };
+        Ok(format!("OK {}{} {cursors}", self.run_id, session.id))
     }
 
     /// `DEPLOYMENT LOGIN common-name [uri ...]`.

@@ -42,6 +42,8 @@ impl Node {
         if channel == HELLO_CHANNEL.as_bytes() && session.label.name.starts_with("sentinel-") {
             self.note_hello(message, cx.now);
         }
+        // A logged message is delivered only once its reply is committed, so it is never repeated.
+        self.stream.on_effect();
         let batch = self.held.record_message(session);
         let reached = self.subscriptions.publish(topic, channel, message, batch.is_some());
         match &mut self.clustering {

@@ -90,6 +90,11 @@ impl Node {
         if let Some(commands) = translate(spec.map(|spec| spec.id), args) {
             return commands.iter().try_for_each(|args| self.replay(args, &[], now, out));
         }
+        if spec.is_some_and(|spec| spec.id == CommandId::Ping)
+            && self.apply_group_note(args, now.mono)
+        {
+            return Ok(());
+        }
         let name = name.escape_ascii();
         match spec.map(|spec| self.apply_spec(spec, args, bodies, now, out)) {
             Some(Ok(())) => return Ok(()),
@@ -169,6 +174,7 @@ impl Node {
         let config = &self.config.aof;
         if let Some(path) = self.files.aof_mut().begin_base(config, &self.stream, db, now, out) {
             self.start_base(path, now, out);
+            self.reply_table.on_aof_rewrite();
             if self.role.is_replicating() {
                 self.log_replicated_scripts();
             }

@@ -58,6 +58,9 @@ impl Node {
         let Some(spec) = spec else {
             return self.cannot_apply(args, out);
         };
+        if spec.id == CommandId::Ping && self.apply_group_note(args, now.mono) {
+            return;
+        }
         // Not in `apply_spec`: a request that is replayed from the AOF is out of date.
         if let (CommandId::Ping, Some(clustering)) = (spec.id, &self.clustering) {
             clustering.apply_takeover_request(args, out);

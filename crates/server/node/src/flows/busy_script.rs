@@ -22,6 +22,7 @@ impl Node {
         if self.snapshot.is_running() {
             self.advance_snapshot(units, now, out);
         }
+        self.replicate_replies();
         self.write_aof(now, out);
         self.release_replies(now, out);
         self.emit_stream(now, out);

@@ -101,6 +101,7 @@ impl Node {
         self.replica_links.drop_all(out);
         self.stream.mark_unsynced();
         self.stream.set_term(None);
+        self.reply_table.clear();
         if self.is_member() {
             // The snapshot has the primary's scripts.
             self.scripting.flush();

@@ -20,6 +20,7 @@ impl Node {
         if let Some(session) = &mut session {
             self.replica_links.log_loss(session, out);
             self.end_transaction(session);
+            self.on_resumable_closed(session, why, now.mono);
         }
         #[rustfmt::skip]
         let Node {
@@ -28,7 +29,7 @@ impl Node {
             acl, certificates, lossless, held, witness, slot_import, slot_pause, replays,
             changes, verification,
             // Handled above, and by `replica_closed`.
-            sessions: _, data: _, replica_links: _,
+            sessions: _, data: _, replica_links: _, reply_table: _, retirements: _,
             // These store no client's connection.
             config: _, run_id: _, random: _, started: _, metrics: _, turn_began: _, next_cron: _,
             specs: _, active_gates: _, average_reply_len: _, statistics: _,
@@ -90,7 +91,7 @@ impl Node {
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
             statistics: _, certificates: _, event_log: _, held: _, slot_export: _, slot_import: _,
-            slot_claims: _, slot_pause: _,
+            slot_claims: _, slot_pause: _, reply_table: _, retirements: _,
             // These have no timeout.
             run_id: _, random: _, started: _, metrics: _, turn_began: _, specs: _,
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,

@@ -51,6 +51,7 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
+        self.reply_table.clear();
         // Only a primary expires keys. In cluster mode the role is not known yet.
         let follows = !self.config.replicaof.is_empty() || self.clustering.is_some();
         let follows = follows || self.config.clients.standby;
@@ -113,6 +114,7 @@ impl Node {
                 self.propagate_expired(&mut loading, now, out);
                 self.files.note_loaded(counts);
                 self.cache_loaded_scripts();
+                self.reply_table.on_loaded(loading.gap().is_some(), now.mono);
                 if loading.source() == LoadSource::FullSync {
                     return self.sync_loaded(now, out);
                 }

@@ -113,6 +113,7 @@ impl Node {
         }
         self.follow_record(now, out);
         if self.role.is_primary() && !self.pause.stops_stream() {
+            self.end_write_group();
             let replicas = self.replica_links.replicas();
             self.lossless.announce_record(replicas, &mut self.stream, now.mono);
             // A script's transaction may be open in the replication stream.

@@ -57,10 +57,10 @@ impl Node {
     }
 
     fn link_to_primary(&mut self, target: Target, was_primary: bool, now: Now, out: &mut Out) {
-        self.prepare_link(target, now, out);
         if was_primary && self.is_member() && self.clustering.is_none() {
             self.disconnect_clients(out);
         }
+        self.prepare_link(target, now, out);
         // While loading the offset is not known yet, and FAILOVER may still be aborted.
         if was_primary && !self.recovery.is_loading() && !self.failover.is_on() {
             self.record_demotion(now, out);
@@ -85,6 +85,8 @@ impl Node {
     fn prepare_link(&mut self, target: Target, now: Now, out: &mut Out) {
         // A transaction's earlier writes belong to the replication ID that ends here.
         self.stream.end_transaction();
+        self.end_write_group();
+        self.reply_table.close_all(now.mono);
         self.primary_link.end(now.mono, out);
         self.waits.end_all(&mut self.statistics, out);
         if self.pause.pauses_replication() {
@@ -104,7 +106,7 @@ impl Node {
 
     /// Makes blocked clients wait for the end of the pause, like new requests. The pausing
     /// client can then redirect them before they get an error.
-    fn postpone_waiters(&mut self) {
+    pub(super) fn postpone_waiters(&mut self) {
         for held in self.blocking.take_all() {
             let Some(session) = self.sessions.get_mut(held.conn) else { continue };
             let (_, args, _) = held.requests.get(0);
@@ -120,6 +122,7 @@ impl Node {
             return;
         }
         self.role.change(RoleChange::Promote);
+        self.reply_table.close_all(now.mono);
         self.files.aof_mut().flush_local(&self.stream, out);
         self.primary_link.end(now.mono, out);
         out.act(Action::LogAs { role: 'M' });

@@ -70,6 +70,7 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) -> ExitTiming {
+        self.end_write_group();
         let is_urgent = exit.now || exit.force || self.scripting.paused().is_some();
         if self.shutdown.deadline().is_some() && !is_urgent {
             return ExitTiming::Later;
@@ -213,6 +214,7 @@ impl Node {
     /// Ends the process once its restart record shows a clean shutdown. `saved`: the dump has just
     /// been written.
     pub(super) fn record_shutdown(&mut self, saved: bool, now: Now, out: &mut Out) -> ExitTiming {
+        self.end_write_group();
         // A first record lists this copy before the election ends.
         if self.lossless.is_engaged() {
             self.recovery.keep_record();

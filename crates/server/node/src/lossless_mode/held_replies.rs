@@ -81,10 +81,20 @@ impl HeldReplies {
     /// batch that it waits for. A transaction or script may have yet to make that write.
     pub(crate) fn record_message(&mut self, session: &mut Session) -> Option<u64> {
         let follows_write = session.written.lossless > self.batches.ended();
-        (self.is_on && (follows_write || session.transaction.running.is_some())).then(|| {
-            session.written.lossless = self.batches.open();
-            session.written.lossless
-        })
+        let is_logged = session.recorder().is_some();
+        (self.is_on && (follows_write || is_logged || session.transaction.running.is_some())).then(
+            || {
+                session.written.lossless = self.batches.open();
+                session.written.lossless
+            },
+        )
+    }
+
+    /// Makes the client's next reply wait for this iteration's batch, which changes no key. With
+    /// `is_write`, the in-sync set has to be large enough for a write.
+    pub(crate) fn await_commit(&mut self, is_write: bool, session: &mut Session) {
+        session.written.lossless =
+            if is_write { self.batches.open_for_client() } else { self.batches.open() };
     }
 
     /// Makes the client's next reply wait for every earlier write, and for its own held messages.
@@ -174,6 +184,10 @@ impl HeldReplies {
         let held: Vec<ConnId> = held.filter(is_held).map(|session| session.conn).collect();
         for conn in &held {
             sessions.disconnect(*conn, out);
+            if let Some(resumable) = sessions.get_mut(*conn).and_then(|own| own.resumable.as_mut())
+            {
+                resumable.is_retired = true;
+            }
         }
         held.len()
     }

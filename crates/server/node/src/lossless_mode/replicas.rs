@@ -197,6 +197,11 @@ impl LosslessMode {
         note
     }
 
+    /// Whether a PING carries a record or a term.
+    pub(crate) fn is_note(ping: &[&[u8]]) -> bool {
+        ping.get(1).is_some_and(|word| word.starts_with(NOTE_PREFIX.as_bytes()))
+    }
+
     /// Takes the term from a PING of the primary or the AOF, if that is a note.
     pub(crate) fn apply_term(ping: &[&[u8]], stream: &mut ReplicationStream) {
         if let Some(text) = ping.get(1).and_then(|word| word.strip_prefix(NOTE_PREFIX.as_bytes())) {

@@ -1,9 +1,10 @@
-//! Splits the replication stream into complete commands and complete transactions.
+//! Splits the replication stream into complete commands, transactions and groups of writes.
 //!
-//! A replica's offset never points inside either. A link that breaks in the middle of one resumes
-//! at its start, and so does the stream forwarded to sub-replicas.
+//! A replica's offset never points inside one of them. A link that breaks in the middle of one
+//! resumes at its start, and so does the stream forwarded to sub-replicas.
 
 use crate::replication_stream::ReplicationStream;
+use crate::reply_table::{GroupNote, is_group_complete};
 use std::sync::Arc;
 use wire::ProtocolError;
 use wire::command::{self, CommandId};
@@ -18,7 +19,29 @@ pub(crate) struct StreamDecoder {
     /// The bytes of an incomplete transaction or command with a large argument.
     held: Vec<Arc<[u8]>>,
     /// The commands of a transaction whose EXEC has not arrived.
-    transaction: Option<Vec<Vec<Arc<[u8]>>>>,
+    transaction: Option<Vec<OwnedCommand>>,
+    /// The commands of a group whose replies have not arrived.
+    group: Option<Vec<OwnedCommand>>,
+    /// A file may end inside a group, so only a link to a primary waits for the rest of one.
+    awaits_groups: bool,
+}
+
+type OwnedCommand = Vec<Arc<[u8]>>;
+
+fn to_owned(args: &[&[u8]], bodies: &[Arc<[u8]>]) -> OwnedCommand {
+    if bodies.is_empty() {
+        args.iter().map(|arg| Arc::from(*arg)).collect()
+    } else {
+        bodies.to_vec()
+    }
+}
+
+/// Applies commands that have ended together at `last`.
+fn apply_all(commands: &[OwnedCommand], last: CommandEnd, to: &mut impl CommandSink) {
+    for (i, owned) in commands.iter().enumerate() {
+        let args: Vec<&[u8]> = owned.iter().map(|arg| &arg[..]).collect();
+        to.apply(&args, owned, CommandEnd { more: last.more || i + 1 < commands.len(), ..last });
+    }
 }
 
 /// Where a command ends in the input.
@@ -71,9 +94,18 @@ const LIMITS: Limits =
     Limits { authenticated: true, max_bulk: u32::MAX as u64, max_query: usize::MAX };
 
 impl StreamDecoder {
+    /// A decoder for the link to a primary.
+    pub(crate) fn with_groups() -> Self {
+        StreamDecoder { awaits_groups: true, ..StreamDecoder::default() }
+    }
+
+    fn has_queued(&self) -> bool {
+        self.transaction.is_some() || self.group.is_some()
+    }
+
     /// Whether the input so far ends at a command boundary outside a transaction.
     pub(crate) fn is_between_commands(&self) -> bool {
-        self.held.is_empty() && self.transaction.is_none() && !self.large
+        self.held.is_empty() && !self.has_queued() && !self.large
     }
 
     /// Applies every complete command in `bytes`.
@@ -96,8 +128,8 @@ impl StreamDecoder {
                         let end = batch.raw(i).as_ptr_range().end;
                         let end = end as usize - bytes.as_ptr() as usize;
                         let command_end = CommandEnd { more: false, end, inline: false };
-                        self.command(batch.args(i), &[], command_end, &mut to);
-                        if self.transaction.is_none() {
+                        self.command(batch.args(i), &[], (command_end, bytes), &mut to);
+                        if !self.has_queued() {
                             taken.complete = end;
                         }
                     }
@@ -119,8 +151,8 @@ impl StreamDecoder {
                     let args: Vec<&[u8]> = request.args.iter().map(|arg| &arg[..]).collect();
                     let command_end =
                         CommandEnd { more: false, end: taken.consumed, inline: typed };
-                    self.command(&args, &request.args, command_end, &mut to);
-                    if self.transaction.is_none() {
+                    self.command(&args, &request.args, (command_end, bytes), &mut to);
+                    if !self.has_queued() {
                         taken.complete = taken.consumed;
                     }
                 }
@@ -128,33 +160,39 @@ impl StreamDecoder {
         }
     }
 
-    /// Applies a command, or queues it until EXEC if a transaction is open.
+    /// Applies a command of `input`, or queues it until its transaction and its group are complete.
     fn command(
         &mut self,
         args: &[&[u8]],
         bodies: &[Arc<[u8]>],
-        command_end: CommandEnd,
+        (command_end, input): (CommandEnd, &[u8]),
         to: &mut impl CommandSink,
     ) {
         let id = args.first().and_then(|name| command::lookup(name)).map(|spec| spec.id);
-        match (&mut self.transaction, id) {
-            (_, Some(CommandId::Multi)) => self.transaction = Some(Vec::new()),
-            (Some(_), Some(CommandId::Exec)) => {
+        if id == Some(CommandId::Ping)
+            && self.awaits_groups
+            && self.transaction.is_none()
+            && let Some(note) = GroupNote::parse(args)
+        {
+            let commands = self.group.take().unwrap_or_default();
+            apply_all(&commands, CommandEnd { more: true, ..command_end }, to);
+            if note == GroupNote::Begin && !is_group_complete(&input[command_end.end..]) {
+                self.group = Some(Vec::new());
+            }
+        }
+        match (&mut self.transaction, &mut self.group, id) {
+            (_, _, Some(CommandId::Multi)) => self.transaction = Some(Vec::new()),
+            (Some(_), group, Some(CommandId::Exec)) => {
                 let commands = self.transaction.take().unwrap_or_default();
-                for (i, owned) in commands.iter().enumerate() {
-                    let args: Vec<&[u8]> = owned.iter().map(|arg| &arg[..]).collect();
-                    to.apply(
-                        &args,
-                        owned,
-                        CommandEnd { more: i + 1 < commands.len(), ..command_end },
-                    );
+                match group {
+                    Some(group) => group.extend(commands),
+                    None => apply_all(&commands, command_end, to),
                 }
             }
-            (Some(commands), _) if bodies.is_empty() => {
-                commands.push(args.iter().map(|arg| Arc::from(*arg)).collect());
+            (Some(commands), ..) | (None, Some(commands), _) => {
+                commands.push(to_owned(args, bodies))
             }
-            (Some(commands), _) => commands.push(bodies.to_vec()),
-            (None, _) => to.apply(args, bodies, command_end),
+            (None, None, _) => to.apply(args, bodies, command_end),
         }
     }
 
@@ -239,6 +277,26 @@ mod tests {
                 _ => ("abcd", 49),
             };
             assert_eq!((applied.as_str(), passed_on), expected, "after {end} bytes");
+        }
+    }
+
+    #[test]
+    fn writes_are_applied_only_together_with_their_replies() {
+        let mut bytes = Vec::new();
+        for line in ["PING group", "SET a 1", "MULTI", "SET b 2", "EXEC", "PING replies\n"] {
+            wire::request::encode(&Vec::from_iter(line.split(' ')), &mut bytes);
+        }
+        for cut in 0..=bytes.len() {
+            let (mut applier, mut stream) = (StreamDecoder::with_groups(), stream());
+            let (mut applied, mut at) = (0, 0);
+            for end in [cut, bytes.len()] {
+                let part = &bytes[at..end];
+                let taken = applier.take(part, sink_fn(|_, _, _| applied += 1)).expect("commands");
+                applier.forward(part, &taken, &mut stream);
+                at += taken.consumed;
+                let expected = if end == bytes.len() { (4, end) } else { (0, 0) };
+                assert_eq!((applied, stream.end() as usize), expected, "cut at {cut}");
+            }
         }
     }
 

@@ -117,6 +117,7 @@ impl Node {
         out: &mut Out,
     ) {
         let conn = session.conn;
+        self.flush_reply_log(&mut session);
         self.statistics.traffic.writes += u64::from(buffer.len() > before);
         let gates = session.written.barriers(self.files.aof().released_batch(), out.opened());
         if session.written.lossless > out.opened().committed {
@@ -177,11 +178,38 @@ impl Node {
         self.command_logs.expect_requests(u64::MAX);
         let request = Request { args, hash: ahead.hash, bodies };
         let call = Call { spec: ahead.spec, request, slot: ahead.db_slot.slot(), raw: &[] };
-        match ahead.spec {
-            Some(spec) if self.config.admission.renames.is_new(args[0]) => {
-                self.execute_renamed(spec, session, &call, cx);
+        self.run_logged((call.spec, cx.buffer.len()), session, cx, |node, session, cx| {
+            node.execute_as_named(session, &call, cx);
+        });
+    }
+
+    #[inline(always)]
+    fn execute_as_named(
+        &mut self,
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) {
+        match call.spec {
+            Some(spec) if self.config.admission.renames.is_new(call.request.args[0]) => {
+                self.execute_renamed(spec, session, call, cx);
             }
-            _ => self.execute(session, &call, cx),
+            _ => self.execute(session, call, cx),
+        }
+    }
+
+    /// Not inlined, to keep it off the path of other clients.
+    #[inline(never)]
+    fn execute_resumable(
+        &mut self,
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) {
+        if self.count_request(session, call.request.args, cx.now) {
+            self.run_logged((call.spec, cx.buffer.len()), session, cx, |node, session, cx| {
+                node.execute_as_named(session, call, cx);
+            });
         }
     }
 
@@ -290,11 +318,10 @@ impl Node {
             let request = Request { args: batch.args(i), hash: ahead.hash, bodies: &[] };
             let raw = if streaming { batch.raw(i) } else { &[] };
             let call = Call { spec: ahead.spec, request, slot: ahead.db_slot.slot(), raw };
-            match ahead.spec {
-                Some(spec) if self.config.admission.renames.is_new(request.args[0]) => {
-                    self.execute_renamed(spec, session, &call, cx);
-                }
-                _ => self.execute(session, &call, cx),
+            if session.resumable.is_none() {
+                self.execute_as_named(session, &call, cx);
+            } else {
+                self.execute_resumable(session, &call, cx);
             }
             if session.closing {
                 break;
@@ -316,7 +343,9 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         let args: Vec<&[u8]> = request.args.iter().map(|arg| &arg[..]).collect();
-        self.execute_stored(None, session, &args, &request.args, cx);
+        if session.resumable.is_none() || self.count_request(session, &args, cx.now) {
+            self.execute_stored(None, session, &args, &request.args, cx);
+        }
     }
 
     #[cold]

@@ -46,7 +46,7 @@ fn is_discovery(spec: &Command) -> bool {
 /// Users.
 impl Node {
     /// Whether this server has every revocation that its deployment has confirmed.
-    fn has_current_users(&self, now: Now) -> bool {
+    pub(super) fn has_current_users(&self, now: Now) -> bool {
         !self.lossless.mode().is_declared() || self.manager.is_verified(now.mono)
     }
 
@@ -79,6 +79,7 @@ impl Node {
 
     /// A session has got its user.
     pub(crate) fn note_login(&mut self, session: &mut Session, now: Now) {
+        self.end_reply_log(session, now.mono);
         let is_unverified = !self.has_current_users(now)
             && session.is_authenticated()
             && !is_own_user(&self.config, session.user().name());

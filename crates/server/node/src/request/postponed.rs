@@ -73,6 +73,16 @@ impl Node {
             self.migrations.hold(held);
             return true;
         }
+        // The handover will disconnect this worker, which might then lose the job.
+        let is_late_pop = self.proxy_route.is_handing_over()
+            && connector::is_blocking_pop(spec)
+            && session.resumable.is_none()
+            && session.transaction.queue.is_none();
+        if is_late_pop {
+            let held = self.keep(spec, session, call, Awaited::Pause);
+            self.pause.postpone(held);
+            return true;
+        }
         if !self.pause.is_on() || self.replica_links.is_attached(session.conn) {
             return false;
         }
@@ -179,6 +189,11 @@ impl Node {
         out: &mut Out,
     ) {
         let DelayedRequest { conn, requests, waited } = held;
+        let is_retired = |session: &Session| session.closing && session.resumable.is_some();
+        if self.sessions.get(*conn).is_some_and(is_retired) {
+            // Its proxy sends the request again.
+            return;
+        }
         let Some(mut session) = self.sessions.take(*conn) else { return };
         self.update_gates();
         self.blocking.set_retry_deadline(*waited);

@@ -239,22 +239,13 @@ impl Node {
             self.check_slow(now, out);
             return true;
         }
-        let (spec, args, _) = run.request.get(0);
-        let position = self.stream.end();
-        self.end_script(&run, &mut session);
-        self.pause.hold(hold::SCRIPT, false);
-        self.scripting.set_slow(false);
-        session.waiting.end(Awaited::Script);
         let (ticks, read_at) = (run.ticks, out.ticks());
         let mut cx = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at };
-        self.measure(spec, &mut session, &args, before, &mut cx);
-        if let Some(rest) = run.rest.take() {
-            let rest = PendingTransaction { orphaned: gone, ..rest };
-            self.resume_transaction(rest, &mut session, &mut cx);
-        }
-        self.hold_script_reply(&mut session, self.stream.end() != position);
-        self.mute(&mut session, before, &mut cx);
+        self.run_logged((None, before), &mut session, &mut cx, |node, session, cx| {
+            node.finish_script(&mut run, (before, gone), session, cx);
+        });
         if gone {
+            self.flush_reply_log(&mut session);
             self.leave_orphan(session);
         } else {
             if !session.waiting.is_on() {
@@ -267,6 +258,31 @@ impl Node {
         }
         self.after_script(now, out);
         false
+    }
+
+    /// Completes the request of a script that had yielded, whose reply begins at `start`.
+    fn finish_script(
+        &mut self,
+        run: &mut ScriptRun,
+        (start, is_orphaned): (usize, bool),
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let (spec, args, _) = run.request.get(0);
+        let position = self.stream.end();
+        // It may have published a message before it yielded.
+        self.stream.on_effect();
+        self.end_script(run, session);
+        self.pause.hold(hold::SCRIPT, false);
+        self.scripting.set_slow(false);
+        session.waiting.end(Awaited::Script);
+        self.measure(spec, session, &args, start, cx);
+        if let Some(rest) = run.rest.take() {
+            let rest = PendingTransaction { orphaned: is_orphaned, ..rest };
+            self.resume_transaction(rest, session, cx);
+        }
+        self.hold_script_reply(session, self.stream.end() != position);
+        self.mute(session, start, cx);
     }
 
     /// Continues the transaction in which a script had yielded.

@@ -11,58 +11,55 @@ use wire::reply_scanner::StreamScanner;
 /// A request that is incomplete at this length is forwarded to the primary as it arrives.
 const MAX_READ: usize = 64 << 10;
 
+/// Whether a replica gets a client's next request.
+pub(super) enum Offer {
+    /// It does, and the request has this length.
+    Taken(usize),
+    /// The request is incomplete, or waits for the replies to earlier ones.
+    Later,
+    Declined,
+}
+
 impl Forwarder {
-    /// Forwards the input of such a client.
-    pub(super) fn split_requests(
+    /// Sends the first request in a client's input to a replica, if that is to answer it.
+    #[inline]
+    pub(super) fn offer_to_replica(
         &mut self,
         conn: ConnId,
-        primary: ConnId,
-        bytes: &[u8],
+        input: &[u8],
         now: Instant,
         out: &mut Out,
-    ) {
-        let mut at = 0;
-        while let Some(client) = self.pairs.client_mut(conn).filter(|_| at < bytes.len()) {
-            let rest = &bytes[at..];
-            let is_array = client.state.may_read_elsewhere() && rest[0] == b'*';
-            let len = match is_array.then(|| StreamScanner::default().advance(rest)) {
-                Some(Ok(None)) if rest.len() < MAX_READ => break,
-                Some(Ok(len)) => len,
-                _ => None,
-            };
-            let request = &rest[..len.unwrap_or(rest.len())];
-            let is_read = len.is_some() && client.state.is_replica_read(request);
-            let route = self.replica_set.as_ref().filter(|_| is_read);
-            let replica = route.and_then(|route| {
-                let target = route.replica.as_ref()?;
-                Some(Replica {
-                    target,
-                    source: source_for(client, target, false, self.source),
-                    tls: &route.tls,
-                })
-            });
-            client.awaits_primary = replica.is_some() && client.state.awaits_replies();
-            if client.awaits_primary {
-                out.act(Action::PauseReads { conn });
-                break;
+    ) -> Offer {
+        let is_busy = self.readers.is_busy(conn);
+        let client = self.pairs.client_mut(conn);
+        let Some(client) = client.filter(|client| is_busy || client.state.prefers_replica()) else {
+            return Offer::Declined;
+        };
+        let is_array = client.state.may_read_elsewhere() && input[0] == b'*';
+        let request = match is_array.then(|| StreamScanner::default().advance(input)) {
+            Some(Ok(None)) if input.len() < MAX_READ => return Offer::Later,
+            Some(Ok(len)) => len.map(|len| &input[..len]),
+            _ => None,
+        };
+        let read = request.filter(|request| client.state.is_replica_read(request));
+        let replica = self.replica_set.as_ref().filter(|_| read.is_some()).and_then(|route| {
+            let target = route.replica.as_ref()?;
+            let source = source_for(client, target, false, self.source);
+            Some(Replica { target, source, tls: &route.tls })
+        });
+        client.awaits_primary = replica.is_some() && client.state.awaits_replies();
+        if !client.awaits_primary {
+            match read.zip(replica).filter(|_| self.readers.accepts(conn, now)) {
+                Some((read, replica)) if !self.readers.is_full(conn) => {
+                    self.readers.send((conn, client), read, &replica, now, out);
+                    return Offer::Taken(read.len());
+                }
+                _ if is_busy => client.awaits_replica = true,
+                _ => return Offer::Declined,
             }
-            match replica.filter(|_| self.readers.accepts(conn, now)) {
-                Some(replica) if !self.readers.is_full(conn) => {
-                    self.readers.send((conn, client), request, &replica, now, out)
-                }
-                _ if self.readers.is_busy(conn) => {
-                    client.awaits_replica = true;
-                    out.act(Action::PauseReads { conn });
-                    break;
-                }
-                _ => {
-                    let forwarded = client.state.on_requests(request).map(|()| request);
-                    self.forward(conn, primary, forwarded, now, out);
-                }
-            }
-            at += request.len();
         }
-        out.consumed(at);
+        out.act(Action::PauseReads { conn });
+        Offer::Later
     }
 
     /// Handles an event of a connection to a replica. Returns whether it is one.
@@ -144,15 +141,37 @@ impl Forwarder {
         now: Instant,
         out: &mut Out,
     ) {
-        for request in self.readers.close(conn, failure, now, out) {
-            let Some((primary, client)) = self.pairs.other(conn).zip(self.pairs.client_mut(conn))
-            else {
-                return;
-            };
-            if client.state.on_requests(&request).is_ok() {
-                out.queue(primary, &request);
-            }
+        let requests = self.take_back_reads(conn, failure, now, out);
+        if let Some(primary) = self.pairs.other(conn).filter(|_| !requests.is_empty()) {
+            out.queue_owned(primary, requests);
         }
         self.resume_after_replica(conn, out);
+    }
+
+    /// The same for a client that has lost its primary. The next one gets those reads, if the
+    /// client is resumed.
+    pub(super) fn recall_reads(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
+        if let Some(client) = self.pairs.client_mut(conn).filter(|own| own.resumption.is_some()) {
+            client.awaits_replica = false;
+            self.take_back_reads(conn, Failure::None, now, out);
+        }
+    }
+
+    /// Returns the bytes for the primary.
+    fn take_back_reads(
+        &mut self,
+        conn: ConnId,
+        failure: Failure,
+        now: Instant,
+        out: &mut Out,
+    ) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for read in self.readers.close(conn, failure, now, out) {
+            let client = self.pairs.client_mut(conn);
+            if client.is_some_and(|client| client.on_input(&read, false, now, &mut bytes).is_ok()) {
+                bytes.extend_from_slice(&read);
+            }
+        }
+        bytes
     }
 }

@@ -163,6 +163,15 @@ impl Backend {
         if let Backend::Cluster(cluster) = self { Some(cluster) } else { None }
     }
 
+    /// Whether a server of a cluster has slots. `None` for a pool.
+    pub(crate) fn is_primary(&self, server: u32) -> Option<bool> {
+        if let Backend::Cluster(cluster) = self {
+            Some(cluster.servers.contains(&server))
+        } else {
+            None
+        }
+    }
+
     /// Present for a cluster whose nodes share their settings.
     pub(crate) fn deployment(&self) -> Option<&Deployment> {
         if let Backend::Cluster(cluster) = self { cluster.deployment.as_ref() } else { None }
@@ -277,9 +286,17 @@ impl Backend {
             && self.deployment().is_some_and(|deployment| deployment.is_replica(server));
         if let Backend::Cluster(cluster) = self
             && !cluster.servers.contains(&server)
-            && (wait > GRACE || !may_read && wait.min(cluster.map_age(now)) > GRACE_AFTER_CHANGE)
         {
-            return Verdict::TimedOut;
+            let since_change = wait.min(cluster.map_age(now));
+            // A blocked request has been waiting for an element, and not for its redirect.
+            let is_late = if blocks {
+                since_change > GRACE
+            } else {
+                wait > GRACE || !may_read && since_change > GRACE_AFTER_CHANGE
+            };
+            if is_late {
+                return Verdict::TimedOut;
+            }
         }
         match self {
             _ if blocks => Verdict::Fine,

@@ -300,6 +300,9 @@ impl Links {
     pub(crate) fn release(&mut self, id: LinkId, now: Instant) {
         if let Some(link) = self.get_mut(id) {
             link.owner = None;
+            if link.is_half_closing() {
+                return;
+            }
             let key = (link.server, link.login);
             self.idle.entry(key).or_default().push(id);
         }

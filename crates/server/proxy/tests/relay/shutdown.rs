@@ -34,8 +34,23 @@ fn a_blocked_client_is_disconnected_but_gets_an_element_that_was_popped_for_it()
             rig.answers(1, EOF, "+element");
         }
         assert_eq!(rig.after(50, &client), if is_popped { "element" } else { "" });
+        rig.after(250, &client);
         assert_eq!(rig.world.exit_status(rig.relay), Some(0));
     }
+}
+
+#[test]
+fn a_worker_can_record_its_last_job_but_pops_no_further_one() {
+    let mut rig = Rig::cluster();
+    let [popping, recording] = [(); 2].map(|()| rig.client());
+    assert_eq!(rig.ask(&popping, "BRPOP a 1"), "1");
+    rig.world.signal(rig.relay, Signal::Terminate);
+    rig.after(100, &popping);
+    popping.borrow_mut().outgoing.push_back(sim::local_client::request("BRPOP a 1"));
+    recording.borrow_mut().outgoing.push_back(sim::local_client::request("HSET a job 1"));
+    assert_eq!((rig.after(100, &recording), rig.heard(1, "BRPOP")), ("1".into(), 1));
+    rig.after(100, &popping);
+    assert_eq!(rig.world.exit_status(rig.relay), Some(0));
 }
 
 #[test]

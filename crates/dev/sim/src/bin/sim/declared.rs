@@ -7,11 +7,13 @@
 //! `--operator` adds lost majorities, their recovery, and an operator's mistakes.
 //! `--sick-hosts` bounds the time without writes while a disk or a link works badly, and then
 //! damages a file and takes the memory of a host.
+//! `--exactly-once` replaces primaries behind a proxy whose clients must notice only a delay.
 
 mod checks;
 mod client;
 mod console;
 mod events;
+mod exactly_once;
 mod lost_majority;
 mod mistakes;
 mod plan;
@@ -34,6 +36,7 @@ pub(crate) fn run(seed: u64, mode: Mode) -> (String, World, Outcome<RunStats>) {
     let plan = match mode {
         Mode::Operator => Plan::with_operator(seed),
         Mode::SickHosts => Plan::with_sick_host(seed),
+        Mode::ExactlyOnce => Plan::with_failovers(seed),
         _ => Plan::new(seed),
     };
     let mut site = Site::new(&plan);

@@ -126,7 +126,9 @@ fn run_seed(
     Variant { mode, lossless, mixed }: Variant,
 ) -> (String, World, Outcome<RunStats>) {
     let (plan, (world, outcome)) = match mode {
-        Mode::Deployments | Mode::Operator | Mode::SickHosts => return declared::run(seed, mode),
+        Mode::Deployments | Mode::Operator | Mode::SickHosts | Mode::ExactlyOnce => {
+            return declared::run(seed, mode);
+        }
         Mode::Outages => {
             let plan = outage::Plan::new(seed);
             let plan = if lossless { plan.with_lossless() } else { plan };

@@ -5,15 +5,17 @@ use crate::command::CommandId as Id;
 use crate::command::builder::{command, key};
 use crate::command::category::{IN_ADMIN, IN_CONNECTION, IN_DANGEROUS, IN_KEYSPACE};
 use crate::command::flag::{
-    ADMIN, ALLOW_BUSY, ASKING, DENYOOM, FAST, LOADING, NO_ASYNC_LOADING, NO_AUTH, NO_MULTI, NONE,
-    NOSCRIPT, PROTECTED, READONLY, SENTINEL, STALE, WRITE,
+    ADMIN, ALLOW_BUSY, ASKING, DENYOOM, FAST, LOADING, MAY_REPLICATE, NO_ASYNC_LOADING, NO_AUTH,
+    NO_MULTI, NONE, NOSCRIPT, PROTECTED, READONLY, SENTINEL, SKIP_MONITOR, STALE, WRITE,
 };
 use crate::command::keys::uses::{OW, RO, UPDATE};
 
 /// The flags of a command that a proxy sends before its client's first request.
 const HANDSHAKE: u32 = NOSCRIPT | NO_MULTI | LOADING | STALE | ALLOW_BUSY;
+/// A proxy sends this command as any user. The command itself requires authentication.
+const REPLY_LOG: u32 = NOSCRIPT | NO_MULTI | NO_AUTH | MAY_REPLICATE | SKIP_MONITOR;
 
-pub(super) static ROWS: [Command; 104] = [
+pub(super) static ROWS: [Command; 105] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE).about("6.0.0", "", "Commands about access rules."),
     command(Id::AclCat, "cat", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Lists the command categories, or the commands of one.")
@@ -168,6 +170,9 @@ pub(super) static ROWS: [Command; 104] = [
         .within(Id::Deployment),
     command(Id::DeploymentProxied, "proxied", -2, HANDSHAKE | NO_AUTH, NONE)
         .about("7.2.4", "O(1)", "Marks the connection as one that comes through a proxy port.")
+        .within(Id::Deployment),
+    command(Id::DeploymentReplies, "replies", -3, REPLY_LOG, NONE)
+        .about("7.2.4", "O(N)", "Opens or fetches the reply log of a proxy's client.")
         .within(Id::Deployment),
     command(Id::DeploymentReport, "report", -2, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("7.2.4", "O(N)", "Describes this server to the deployment's manager.")

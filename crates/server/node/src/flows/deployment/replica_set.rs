@@ -2,6 +2,7 @@
 
 use crate::node::Node;
 use crate::proxy_route::Destination;
+use crate::request::retire;
 use crate::shared_settings::proxy_credentials;
 use cluster::NodeId;
 use connector::{ReplicaSetRoute, RouteTls};
@@ -128,7 +129,9 @@ impl Node {
         if port != 0 {
             let read_port = self.config.cluster.ports.proxy_read;
             let (replica, tls) = (self.nearest_replica(now.mono), self.route_tls(uses_tls, now));
-            self.proxy_route.describe(ReplicaSetRoute { read_port, replica, tls }, out);
+            let shares_scripts = self.shares_settings(now);
+            self.proxy_route
+                .describe(ReplicaSetRoute { read_port, replica, tls, shares_scripts }, out);
         }
         let name = &self.config.deployment.name;
         let old = self.proxy_route.set(Destination { primary, listener }, name, port, out);
@@ -240,15 +243,19 @@ impl Node {
                 || session.waiting.is_for(Awaited::Save)
                 || subscribers.contains(&session.id)
         };
-        let clients = self.sessions.iter().filter(|session| !stays(session));
+        let clients =
+            self.sessions.iter().filter(|session| session.resumable.is_some() || !stays(session));
         self.disconnect_all(clients.map(|session| session.conn).collect(), out);
     }
 
     fn disconnect_all(&mut self, clients: Vec<ConnId>, out: &mut Out) {
         for conn in clients {
             if let Some(session) = self.sessions.get_mut(conn) {
-                session.closing = true;
+                retire(session);
             }
+            // Job workers reconnect after a disconnect, but exit after an error.
+            self.blocking.forget(conn);
+            self.waits.forget(conn);
             // The replies that a client has been sent are final, unless they wait for a commit.
             if out.awaits_commit(conn) {
                 out.close(conn);
@@ -271,9 +278,23 @@ impl Node {
         self.lossless.find_replica(|address| accepts(address) && !is_unfit(address)).cloned()
     }
 
-    /// Has all proxy ports hold their requests, and then runs FAILOVER.
+    /// Has all proxy ports hold their requests, and then runs FAILOVER. Workers that it will
+    /// disconnect first get the time to record the jobs that they have popped.
     pub(crate) fn hand_over(&mut self, to: Address, now: Now, out: &mut Out) {
         out.log(Level::Notice, format_args!("Handing the primary role over to {to}"));
+        let is_worker = |session: &Session| {
+            let last = session.activity.last.map(wire::command::get);
+            session.resumable.is_none() && last.is_some_and(connector::is_blocking_pop)
+        };
+        if self.sessions.iter().any(is_worker) {
+            self.proxy_route.begin_drain(to, now.mono);
+            self.postpone_waiters();
+        } else {
+            self.announce_handover(to, now, out);
+        }
+    }
+
+    fn announce_handover(&mut self, to: Address, now: Now, out: &mut Out) {
         self.proxy_route.begin_handover(to, now.mono);
         self.proxy_route.hold(out);
         self.manager.set_leaving(true, now.mono);
@@ -282,6 +303,9 @@ impl Node {
     pub(super) fn advance_handover(&mut self, now: Now, out: &mut Out) {
         if !self.proxy_route.is_handing_over() {
             return;
+        }
+        if let Some(to) = self.proxy_route.take_drained(now.mono) {
+            return self.announce_handover(to, now, out);
         }
         if self.manager.is_surveyed() {
             self.proxy_route.on_handover_announced(now.mono);

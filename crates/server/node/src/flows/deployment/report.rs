@@ -188,6 +188,9 @@ impl Node {
         if !names.is_empty() {
             field("deployment_settings_differing", &names.join(", "));
         }
+        let (logs, bytes) = self.reply_table.size();
+        field("deployment_reply_logs", &logs);
+        field("deployment_reply_log_bytes", &bytes);
         field("deployment_hash_seed", &if self.has_shared_hash_seed() { "shared" } else { "own" });
     }
 

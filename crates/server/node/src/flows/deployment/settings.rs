@@ -168,7 +168,7 @@ impl Node {
     }
 
     /// Whether a cursor of this server is valid on the others.
-    pub(super) fn has_shared_hash_seed(&self) -> bool {
+    pub(crate) fn has_shared_hash_seed(&self) -> bool {
         let is_shared =
             !self.config.hash_seed.is_empty() || self.shared.get().hash_seed().is_some();
         is_shared && self.data.keyspace.hasher() == hash_seed::hasher(self.hash_seed())

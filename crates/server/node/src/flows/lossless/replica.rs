@@ -47,6 +47,7 @@ impl Node {
     /// The link is up: takes the record that the primary has sent in the handshake.
     pub(crate) fn on_synced(&mut self, out: &mut Out) {
         self.adopt_group(out);
+        self.reply_table.close_all(self.turn_began);
         self.lossless.upstream_mut().on_synced();
         self.reconcile();
         let Some(link) = self.primary_link.link().filter(|_| !self.role.is_copying()) else {

@@ -6,7 +6,7 @@ use authority::access::Operation;
 use authority::mode::ModeChange;
 use cluster::NodeId;
 use cluster::message::{FailoverCause, ToCluster};
-use lossless::{Address, Event, Failure, Member, Motive, Tenure};
+use lossless::{Address, Event, Failure, Member, Motive, Record, Tenure};
 use machine::{Level, Now, Out, Span};
 use wire::sentinel::ELECTION_NOTICE;
 
@@ -105,6 +105,12 @@ impl Node {
         match motive {
             Motive::Takeover { .. } | Motive::Empty => self.recovery.make_authoritative(),
             _ => self.recovery.end_attempt(),
+        }
+        // Acknowledged writes may be lost, which the proxies must not hide.
+        if matches!(motive, Motive::Takeover { .. } | Motive::Empty)
+            || self.lossless.protocol().record().is_some_and(Record::is_unverified)
+        {
+            self.reply_table.clear();
         }
         self.update_record(now, out);
         let requests = self.lossless.take_requests(Goal::is_election);

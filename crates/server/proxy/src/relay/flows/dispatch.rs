@@ -80,6 +80,11 @@ impl Relay {
         if cx.session.closed_gates & gate::demands(spec) & gate::QUEUED != 0 {
             return self.enqueue(request, cx);
         }
+        if connector::is_blocking_pop(spec) && !self.shutdown.admit_pop() {
+            cx.session.closing = true;
+            cx.client.wait_for_replies();
+            return true;
+        }
         if spec.id == CommandId::Multi && self.begin_pipelined(raw, cx) {
             return true;
         }

@@ -57,7 +57,7 @@ impl Machine for Relay {
             Event::ListenFailed { token, why } => self.frontends.listen_failed(token, why, out),
             Event::Message { from, message } => self.on_message(from, message, now.mono, out),
             Event::Signal(_) => {
-                self.shutdown.begin(&mut self.frontends, &mut self.clients, out);
+                self.shutdown.begin(now.mono);
                 self.shutdown.exit_soon(now.mono);
             }
             Event::Wake => self.wake(now, out),
@@ -65,7 +65,12 @@ impl Machine for Relay {
                 self.advance_migrations(now, out);
                 self.advance_tracking(now.mono, out);
                 self.links.flush(out);
-                self.shutdown.advance(&self.clients, &mut self.links, now, out);
+                self.shutdown.advance(
+                    (&mut self.frontends, &mut self.clients),
+                    &mut self.links,
+                    now,
+                    out,
+                );
             }
             _ => {}
         }
@@ -74,6 +79,7 @@ impl Machine for Relay {
     fn status(&mut self, _: Now, detail: Detail, _: &mut Out) -> Status {
         // A failed server does not make the proxy unready: every other proxy would fail as well.
         let not_ready = (!self.backends.can_route()).then_some("no slot map");
+        let not_ready = not_ready.or(self.shutdown.has_begun().then_some("shutting down"));
         let mut status = Status { not_ready, ..Status::default() };
         if detail == Detail::Statistics {
             status.field("proxy_clients", self.clients.sessions().len());
@@ -130,7 +136,7 @@ impl Relay {
 
     fn on_message(&mut self, from: Address, message: AnyMessage, now: Instant, out: &mut Out) {
         if message.is::<CloseClients>() {
-            return self.shutdown.begin(&mut self.frontends, &mut self.clients, out);
+            return self.shutdown.begin(now);
         } else if let Some(admission) = message.downcast_ref::<Admission>() {
             self.frontends.set_admission(admission);
         } else if let Some(transport) = message.downcast_ref() {

@@ -7,6 +7,7 @@ use crate::relay::links::{LinkId, LostRequest};
 use crate::relay::request::{PendingRequest, Recipient, RequestId};
 use crate::relay::retries::{Cause, Retry};
 use machine::{NetError, Now, Out, Span};
+use wire::command::CommandId;
 
 const CLOSED_REPEATEDLY: &[u8] =
     b"-ERR The server closes the connection instead of answering this request: its reply may \
@@ -15,6 +16,10 @@ const CLOSED_REPEATEDLY: &[u8] =
 const REPEAT_AFTER: Span = Span::millis(500);
 /// The last node that is asked may take its time, so that a slow network cannot prevent an answer.
 const MAX_REPEATS: usize = 3;
+/// A subscriber's node gets a PING after this long without data, and has as long to answer it.
+const SUBSCRIBER_TIMEOUT: Span = Span::secs(5);
+/// The same for a node that is no longer a primary.
+const REPLACED_TIMEOUT: Span = Span::millis(500);
 
 impl Relay {
     /// Handles a failed or closed server connection: retries or fails its pending requests.
@@ -86,6 +91,7 @@ impl Relay {
         if !self.backends.start_timeout_check(now.mono) {
             return;
         }
+        self.check_subscribers(now, out);
         let waiting = self.links.iter().filter_map(|(id, link)| {
             let wait = now.mono.since(link.silent_since()?);
             let &PendingRequest { blocks, prefers_replica, .. } = link.pending().front()?;
@@ -105,6 +111,29 @@ impl Relay {
                     }
                 }
                 Verdict::TimedOut => self.lost(id, Some(NetError::TimedOut), now, out),
+            }
+        }
+    }
+
+    /// Disconnects the subscribers whose cluster node has gone silent. They send no requests, so
+    /// nothing else would show that they miss messages.
+    fn check_subscribers(&mut self, now: Now, out: &mut Out) {
+        let subscribers = self.links.iter().filter(|(_, link)| link.subscriber().is_some());
+        for id in subscribers.map(|(id, _)| id).collect::<Vec<LinkId>>() {
+            let Some(link) = self.links.get_mut(id) else { continue };
+            let Some(is_primary) = self.backends[link.front].is_primary(link.server) else {
+                continue;
+            };
+            let timeout = if is_primary { SUBSCRIBER_TIMEOUT } else { REPLACED_TIMEOUT };
+            let renames = self.frontends.renames(link.front);
+            let ping = || {
+                let mut request = Vec::new();
+                renames.encode(CommandId::Ping, &[], &mut request);
+                request
+            };
+            let silent_since = link.test_subscription(timeout, ping, now.mono, out);
+            if silent_since.is_some_and(|since| now.mono.since(since) > timeout) {
+                self.lost(id, Some(NetError::TimedOut), now, out);
             }
         }
     }

@@ -210,7 +210,9 @@ impl Relay {
         let Some(subscriber @ ClientId { conn, .. }) = link.subscriber() else { return };
         // The first word of a list, such as `message`.
         let kind = reply.split(|byte| *byte == b'\n').nth(2).unwrap_or_default().trim_ascii_end();
-        if link.pending().is_empty() {
+        if link.take_pong(reply, kind) {
+            return;
+        } else if link.pending().is_empty() {
             return match kind {
                 // Its slot has moved. A plain client subscribes again only on a new connection.
                 b"sunsubscribe" => out.close_after_flush(conn),

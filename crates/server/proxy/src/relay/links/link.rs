@@ -6,7 +6,7 @@ use crate::relay::login::LoginId;
 use crate::relay::merge::is_error;
 use crate::relay::request::{ClientId, LARGE, PendingRequest, Recipient, RequestId, Words};
 use connector::ConnectAttempt;
-use machine::{ConnId, Instant, NetError, Out};
+use machine::{ConnId, Instant, NetError, Out, Span};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use wire::number;
@@ -64,6 +64,8 @@ pub(crate) struct Link {
 struct Subscriptions {
     has_channels_or_patterns: bool,
     has_shard_channels: bool,
+    /// When the unanswered PING was sent that tests the idle connection.
+    pinged: Option<Instant>,
 }
 
 /// The replies that precede the final one of a request.
@@ -340,6 +342,33 @@ impl Link {
     /// Makes this a pub/sub connection.
     pub(crate) fn begin_pubsub(&mut self) {
         self.subscriptions.get_or_insert_default();
+    }
+
+    /// Sends a PING if this is a pub/sub connection that has been idle for `interval`. Returns
+    /// since when such a PING has been unanswered.
+    pub(crate) fn test_subscription(
+        &mut self,
+        interval: Span,
+        ping: impl FnOnce() -> Vec<u8>,
+        now: Instant,
+        out: &mut Out,
+    ) -> Option<Instant> {
+        let (LinkState::Ready(conn), Some(subscriptions)) = (&self.state, &mut self.subscriptions)
+        else {
+            return None;
+        };
+        let is_idle = self.pending.is_empty() && now.since(self.last_received) >= interval;
+        if is_idle && subscriptions.pinged.is_none() {
+            out.queue(*conn, &ping());
+            subscriptions.pinged = Some(now);
+        }
+        Some(subscriptions.pinged?.max(self.last_received))
+    }
+
+    /// Whether a reply answers that PING. `kind` is its first word.
+    pub(crate) fn take_pong(&mut self, reply: &[u8], kind: &[u8]) -> bool {
+        let is_pong = is_error(reply) || reply.starts_with(b"+") || kind == b"pong";
+        is_pong && self.subscriptions.as_mut().is_some_and(|own| own.pinged.take().is_some())
     }
 
     /// Handles a reply that arrives before that to the marker PING, or is that reply. `kind` is its

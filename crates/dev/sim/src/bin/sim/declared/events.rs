@@ -37,6 +37,7 @@ pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
             Event::Rename => site.rename()?,
             Event::Sickness(fault, victim) => site.sicken(fault, victim)?,
             Event::DamagedFile(victim) => site.damage_file(victim)?,
+            Event::FailedPrimary(failure) => site.fail_primary(failure)?,
             Event::SmallReplica => site.fail_over_with_small_replica()?,
         }
         if *has_faults {
@@ -64,6 +65,7 @@ impl Site {
             check_identity(self)?;
             self.sets[0].progress.borrow().check()?;
             self.sets[0].ledger.borrow().check()?;
+            self.sets[0].observations.borrow().check()?;
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! What a seed selects: the declaration, and the events that follow its founding.
 
+use super::exactly_once::Failure;
 use super::sick_host::{CASES, Fault, Victim};
 use crate::lossless::Persistence;
 use deployment::Shape;
@@ -57,6 +58,8 @@ pub(super) enum Event {
     DamagedFile(Victim),
     /// A primary fails while one of its replicas has less memory than the data needs.
     SmallReplica,
+    /// The primary fails behind a proxy that stays up.
+    FailedPrimary(Failure),
 }
 
 fn draw_shape(is_cluster: bool, rng: &mut SimRng) -> Shape {
@@ -149,6 +152,22 @@ impl Plan {
             has_lazy_aof,
             latency,
             events: events.map(|event| (event, false)).into(),
+            ..Plan::new(seed)
+        }
+    }
+
+    /// Three copies, and a spare whose proxy port has the clients that must notice no failover.
+    pub(super) fn with_failovers(seed: u64) -> Self {
+        let mut rng = SimRng::new(seed ^ 0x6f6e_6365);
+        let failures = (0..3).map(|_| Event::FailedPrimary(rng.pick(&Failure::ALL)));
+        Plan {
+            shape: Shape { is_cluster: false, shards: 1, replicas: 2 },
+            spares: 1,
+            events: [Event::Found]
+                .into_iter()
+                .chain(failures)
+                .map(|event| (event, false))
+                .collect(),
             ..Plan::new(seed)
         }
     }

@@ -1,6 +1,7 @@
 //! The hosts, their addresses and DNS, as an orchestrator would manage them.
 
 use super::client::{PodClient, Progress};
+use super::exactly_once::{CountingClient, Observations};
 use super::plan::Plan;
 use super::settings::{Ledger, SettingsClient};
 use crate::client;
@@ -18,7 +19,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
-const PROXY_PORT: u16 = 7100;
+pub(super) const PROXY_PORT: u16 = 7100;
 /// The most servers of a deployment.
 pub(super) const MAX_SERVERS: usize = 9;
 
@@ -53,6 +54,7 @@ pub(super) struct Set {
     pub(super) history: Rc<RefCell<History>>,
     pub(super) progress: Rc<RefCell<Progress>>,
     pub(super) ledger: Rc<RefCell<Ledger>>,
+    pub(super) observations: Rc<RefCell<Observations>>,
 }
 
 impl Set {
@@ -154,6 +156,7 @@ impl Site {
                 history,
                 progress: Rc::default(),
                 ledger: Rc::default(),
+                observations: Rc::default(),
             }
         };
         // The operator keeps snapshots on further hosts.
@@ -262,7 +265,7 @@ impl Site {
     }
 
     fn install(&mut self, set: usize, number: usize) {
-        let (Set { name, pods, history, progress, ledger, .. }, world) =
+        let (Set { name, pods, history, progress, ledger, observations, .. }, world) =
             (&mut self.sets[set], &mut self.world);
         let (pod, first) = (&mut pods[number], world.next_address().0);
         let [main, keeper, third] = [0, 1, 2].map(|offset| Address(first + offset));
@@ -321,6 +324,11 @@ impl Site {
                 task: None,
             };
             pod.clients.push(client::start(world, pod.host, client));
+        }
+        if set == 0 && !is_cluster {
+            for client in CountingClient::all(observations, number, PROXY_PORT) {
+                pod.clients.push(client::start(world, pod.host, client));
+            }
         }
         if self.plan.has_operator {
             let console = Console::start(world, pod.host, PORT);

@@ -1,0 +1,358 @@
+//! Clients of a proxy port that know every reply in advance, and the failovers that they must not
+//! notice.
+//!
+//! Each connection has keys of its own. A wrong reply therefore shows that a request has run twice,
+//! has not run, has run out of order, or has been lost after its acknowledgement.
+
+use super::pods::Site;
+use crate::client::{Client, Connection};
+use crate::deployment::Outcome;
+use crate::partitions::separate;
+use machine::Span;
+use sim::World;
+use sim::local_client::show;
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+use wire::value::Value;
+
+/// Longer than a proxy tries to resume a client.
+const TIMEOUT: Span = Span::secs(60);
+/// The server whose proxy stays up in [`Site::fail_primary`]. It begins as the spare.
+const PROXY_HOST: usize = 3;
+
+/// What these clients have seen.
+#[derive(Default)]
+pub(super) struct Observations {
+    /// The clients of [`PROXY_HOST`] do not rest, and tolerate no error or disconnect.
+    is_strict: bool,
+    connections: u64,
+    /// The numbers in the strict clients' queue so far, and those that have been popped.
+    pushed: u64,
+    popped: u64,
+    violation: Option<String>,
+}
+
+impl Observations {
+    /// Invariant: each request runs exactly once, unless its client is told otherwise.
+    pub(super) fn check(&self) -> Outcome<()> {
+        self.violation.clone().map_or(Ok(()), Err)
+    }
+}
+
+/// What a request must reply.
+#[derive(Clone, Copy, Debug)]
+enum Expected {
+    Status,
+    /// The counter after one increment, or as it is.
+    Incremented,
+    Counter,
+    /// SET NX of the counter to 0.
+    Created,
+    /// A transaction with two increments. After WATCH it may fail.
+    Executed {
+        is_watched: bool,
+    },
+    /// The length of the queue after the next number, and the oldest number.
+    Pushed,
+    Popped,
+}
+
+/// Sends random requests, in pipelines of random length.
+#[derive(Clone, Default)]
+pub(super) struct CountingClient {
+    observations: Rc<RefCell<Observations>>,
+    server: usize,
+    port: u16,
+    /// It only waits for the numbers that the strict clients push.
+    is_consumer: bool,
+    is_strict: bool,
+    key: String,
+    counter: Option<i64>,
+    unsent: VecDeque<(String, Expected)>,
+    unanswered: VecDeque<Expected>,
+}
+
+impl CountingClient {
+    /// The clients of one server.
+    pub(super) fn all(
+        observations: &Rc<RefCell<Observations>>,
+        server: usize,
+        port: u16,
+    ) -> Vec<Self> {
+        let roles = if server == PROXY_HOST { &[false, true][..] } else { &[false] };
+        let client = |is_consumer: &bool| CountingClient {
+            observations: Rc::clone(observations),
+            server,
+            port,
+            is_consumer: *is_consumer,
+            ..CountingClient::default()
+        };
+        roles.iter().map(client).collect()
+    }
+
+    fn must_be_strict(&self) -> bool {
+        self.server == PROXY_HOST && self.observations.borrow().is_strict
+    }
+
+    fn plan_requests(&mut self, conn: &mut Connection<'_>) {
+        let key = &self.key;
+        let mut add = |line: String, expected| self.unsent.push_back((line, expected));
+        match conn.rng.below(9) {
+            _ if self.is_consumer => add("BLPOP queue 0".into(), Expected::Popped),
+            0 | 1 => add(format!("GET {key}"), Expected::Counter),
+            2 => add(format!("SET {key} 0 NX"), Expected::Created),
+            3 => add(
+                format!("EVAL return(redis.call('incr',KEYS[1])) 1 {key}"),
+                Expected::Incremented,
+            ),
+            kind @ (4 | 5) => {
+                if kind == 5 {
+                    add(format!("WATCH {key}"), Expected::Status);
+                }
+                for line in ["MULTI".into(), format!("INCR {key}"), format!("INCR {key}")] {
+                    add(line, Expected::Status);
+                }
+                add("EXEC".into(), Expected::Executed { is_watched: kind == 5 });
+            }
+            6 if self.is_strict => {
+                let mut observations = self.observations.borrow_mut();
+                observations.pushed += 1;
+                add(format!("RPUSH queue {}", observations.pushed), Expected::Pushed);
+            }
+            _ => add(format!("INCR {key}"), Expected::Incremented),
+        }
+    }
+
+    fn send(&mut self, conn: &mut Connection<'_>) {
+        let count = if self.is_consumer { 1 } else { conn.rng.pick(&[1, 1, 2, 6]) };
+        for _ in 0..count {
+            if self.unsent.is_empty() {
+                self.plan_requests(conn);
+            }
+            if let Some((line, expected)) = self.unsent.pop_front() {
+                conn.send(&line);
+                self.unanswered.push_back(expected);
+            }
+        }
+        conn.wake_in(if self.is_consumer { Span::secs(1_000_000) } else { TIMEOUT });
+    }
+
+    /// Applies a request to the model, and returns whether the reply agrees with that.
+    fn is_expected(&mut self, expected: Expected, reply: &Value) -> bool {
+        let mut increment = || {
+            self.counter = Some(self.counter.unwrap_or(0) + 1);
+            self.counter.map(Value::Integer)
+        };
+        match (expected, reply) {
+            (Expected::Status, Value::Simple(_))
+            | (Expected::Pushed, Value::Integer(_))
+            | (Expected::Executed { is_watched: true }, Value::Null) => true,
+            (Expected::Incremented, _) => increment().as_ref() == Some(reply),
+            (Expected::Counter, Value::Null) => self.counter.is_none(),
+            (Expected::Counter, _) => show(reply).parse().ok() == self.counter,
+            (Expected::Created, Value::Null) => self.counter.is_some(),
+            (Expected::Created, _) => self.counter.replace(0).is_none(),
+            (Expected::Executed { .. }, Value::Array(values)) => {
+                values.iter().cloned().map(Some).eq([increment(), increment()])
+            }
+            (Expected::Popped, Value::Array(words)) => {
+                let mut observations = self.observations.borrow_mut();
+                observations.popped += 1;
+                show(&words[1]) == observations.popped.to_string()
+            }
+            _ => false,
+        }
+    }
+
+    fn report(&self, what: &str) {
+        let CountingClient { server, counter, unanswered, .. } = self;
+        let text =
+            format!("a client of proxy {server} {what}: counter {counter:?}, {unanswered:?}");
+        self.observations.borrow_mut().violation.get_or_insert(text);
+    }
+
+    /// Begins again with other keys, after anything that leaves an outcome open.
+    fn give_up(&mut self, why: &str, conn: &mut Connection<'_>) {
+        if self.is_strict {
+            self.report(why);
+        }
+        conn.close();
+        conn.wake_in(Span::millis(500));
+    }
+}
+
+impl Client for CountingClient {
+    fn on_wake(&mut self, conn: &mut Connection<'_>) {
+        if self.is_consumer && !self.must_be_strict() {
+            conn.wake_in(Span::secs(1));
+        } else if conn.is_down() || self.is_strict != self.must_be_strict() {
+            self.is_strict = self.must_be_strict();
+            conn.connect_to((Ipv4Addr::LOCALHOST, self.port).into());
+            conn.wake_in(TIMEOUT);
+        } else if conn.is_busy() {
+            self.give_up("has no reply", conn);
+        } else {
+            self.send(conn);
+        }
+    }
+
+    fn on_connect(&mut self, conn: &mut Connection<'_>) {
+        self.observations.borrow_mut().connections += 1;
+        self.key = format!("own:{}", self.observations.borrow().connections);
+        (self.counter, self.unsent, self.unanswered) = Default::default();
+        // The consumer shares the queue of database 0.
+        if !self.is_strict {
+            self.unsent.push_back(("SELECT 1".into(), Expected::Status));
+        }
+        self.send(conn);
+    }
+
+    fn on_disconnect(&mut self, conn: &mut Connection<'_>) {
+        self.give_up("is disconnected", conn);
+    }
+
+    fn on_reply(&mut self, reply: &Value, conn: &mut Connection<'_>) {
+        conn.answered();
+        if conn.is_down() {
+            return;
+        } else if matches!(reply, Value::Error(_)) {
+            return self.give_up(&format!("gets {}", show(reply)), conn);
+        }
+        let expected = self.unanswered.pop_front();
+        if !expected.is_some_and(|expected| self.is_expected(expected, reply)) {
+            self.report(&format!("gets {reply:?} for {expected:?}"));
+        }
+        // A strict client also sends while earlier requests are in flight.
+        if self.is_strict && !self.is_consumer && self.unanswered.len() < 8 && conn.rng.one_in(4) {
+            self.send(conn);
+        } else if !conn.is_busy() {
+            conn.rest(Span::millis(if self.is_strict { 8 } else { 1500 }));
+        }
+    }
+}
+
+/// What happens to a primary.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Failure {
+    Kill,
+    PowerLoss,
+    Terminate,
+    Failover,
+    Suspension,
+    Partition,
+    /// Only its connections to the proxy's host are reset.
+    Reset,
+}
+
+impl Failure {
+    pub(super) const ALL: [Failure; 7] = {
+        use Failure::{Failover, Kill, Partition, PowerLoss, Reset, Suspension, Terminate};
+        [Kill, PowerLoss, Terminate, Failover, Suspension, Partition, Reset]
+    };
+    /// Those that need no other copy to take over.
+    const HARMLESS: [Failure; 3] = [Failure::Suspension, Failure::Partition, Failure::Reset];
+}
+
+impl Site {
+    /// Lets the primary fail, and sometimes its successor too, while [`PROXY_HOST`] stays up.
+    pub(super) fn fail_primary(&mut self, failure: Failure) -> Outcome<()> {
+        self.sets[0].observations.borrow_mut().is_strict = true;
+        self.await_popped_numbers()?;
+        self.inflict(failure)?;
+        if self.rng.one_in(2) {
+            let second = self.rng.pick(&Failure::HARMLESS);
+            self.inflict(second)?;
+        }
+        self.await_popped_numbers()
+    }
+
+    fn await_popped_numbers(&mut self) -> Outcome<()> {
+        let target = self.sets[0].observations.borrow().pushed + 3;
+        let is_done = |site: &Site| site.sets[0].observations.borrow().popped >= target;
+        self.wait_until("the consumer gets no more numbers", is_done).map(drop)
+    }
+
+    /// Returns as soon as the primary has been replaced, or the fault has lasted for some time.
+    fn inflict(&mut self, failure: Failure) -> Outcome<()> {
+        self.run_up_to(10)?;
+        let victim = self.primaries().into_iter().find(|number| *number != PROXY_HOST);
+        let pods = &self.sets[0].pods;
+        let Some((number, process)) =
+            victim.and_then(|number| Some((number, pods[number].process?)))
+        else {
+            return Ok(());
+        };
+        let (host, hosts) =
+            (pods[number].host, Vec::from_iter(pods[..=PROXY_HOST].iter().map(|pod| pod.host)));
+        self.world.note(&format!("{failure:?} of server {number}"));
+        match failure {
+            Failure::Kill => self.world.kill(process),
+            Failure::PowerLoss => self.world.crash(host),
+            Failure::Terminate => self.stop(0, number)?,
+            Failure::Failover => *pods[number].command.borrow_mut() = Some(vec!["FAILOVER".into()]),
+            Failure::Suspension => self.world.pause(process),
+            Failure::Partition => separate(&mut self.world, &[host], &hosts, World::cut),
+            Failure::Reset => self.world.reset(host, hosts[PROXY_HOST]),
+        }
+        let limit = match failure {
+            // A supervisor may restart the process before a replica takes over.
+            Failure::Kill => self.rng.pick(&[0, 100, 20_000]),
+            Failure::PowerLoss | Failure::Terminate | Failure::Failover => 20_000,
+            _ => self.rng.pick(&[50, 1000, 3000]),
+        };
+        let end = self.world.time() + Span::millis(limit).0;
+        let is_successor = |site: &Site, other| {
+            other != number && site.report(other).is_some_and(|report| report.is_serving)
+        };
+        while self.world.time() < end && !(0..=PROXY_HOST).any(|other| is_successor(self, other)) {
+            self.run(Span::millis(2))?;
+        }
+        self.world.heal_all();
+        self.sets[0].pods[number].command.take();
+        if failure == Failure::Suspension {
+            self.world.resume(process);
+        } else if !self.sets[0].pods[number].is_running(&self.world) {
+            self.start(0, number);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::plan::Plan;
+    use super::super::pods::PROXY_PORT;
+    use super::*;
+    use crate::setup::Console;
+    use machine::Signal;
+    use sim::local_client::request;
+
+    #[test]
+    fn a_worker_on_the_port_of_a_stopping_primary_records_its_last_job() {
+        let mut site = Site::new(&Plan { latency: 200, ..Plan::with_failovers(1) });
+        for number in 0..=PROXY_HOST {
+            site.configure(0, number);
+            site.start(0, number);
+        }
+        site.settle(0).expect("the deployment forms");
+        let pod = &site.sets[0].pods[site.primaries().pop_first().expect("a primary")];
+        let (host, process) = (pod.host, pod.process.expect("it is running"));
+        let [popping, recording] =
+            [(); 2].map(|()| Console::start(&mut site.world, host, PROXY_PORT));
+        let ask = |site: &mut Site, console: &Console, line: &str| {
+            console.send(&mut site.world, request(line));
+            site.run(Span::millis(60)).expect("no invariant is violated");
+            console.take_reply().map(|reply| show(&reply))
+        };
+        ask(&mut site, &recording, "RPUSH jobs first second");
+        assert!(ask(&mut site, &popping, "BRPOP jobs 0").is_some());
+        let connection = recording.connection();
+        site.world.signal(process, Signal::Terminate);
+        site.run(Span::millis(60)).expect("no invariant is violated");
+        assert_eq!(ask(&mut site, &popping, "BRPOP jobs 0"), None);
+        assert_eq!(ask(&mut site, &recording, "RPUSH jobs third"), Some(show(&Value::Integer(2))));
+        assert_eq!(recording.connection(), connection);
+    }
+}

@@ -1,0 +1,357 @@
+//! Clients behind a proxy port that stays up notice a failover only as a delay.
+
+use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect, query, tool};
+use rustix::process::Signal;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread;
+use testkit::client::{requests, show};
+use testkit::connection::Connection;
+use testkit::{Certificates, TestDir, wait_until};
+
+/// The server that has no data, and whose proxy port the clients use.
+const SPARE: usize = 0;
+const APP: &str =
+    "user app on >pw ~* &* -@all +@read +@write +@transaction +@scripting +select +wait";
+
+/// Three copies and the spare.
+fn start(more: &str, uses_tls: bool) -> Deployment {
+    let mut set = Deployment::declare(4, &format!("{APP}\ndeployment-replicas 2\n{more}"));
+    for port in set.first..set.first + 4 {
+        let own = if port == set.first { "deployment-witness-only yes" } else { "" };
+        let options = set.options(port, own);
+        set.servers.push(if uses_tls { options.tls() } else { options }.start());
+    }
+    set.settle();
+    set
+}
+
+fn application(port: u16, uses_tls: bool) -> Connection {
+    let connection = if uses_tls {
+        Connection::open_tls(port, &Certificates::shared())
+    } else {
+        Connection::open(port)
+    };
+    let mut connection = connection.unwrap();
+    connection.ask("AUTH app pw").unwrap();
+    connection.ask("SELECT 3").unwrap();
+    connection
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Kill,
+    Suspend,
+    Terminate,
+    Failover,
+}
+
+impl Deployment {
+    /// Replaces the primary, and returns when it is a replica again.
+    fn replace_primary(&mut self, fault: Fault) {
+        let old = self.primary();
+        let port = self.servers[old].port;
+        match fault {
+            Fault::Kill => self.servers[old].process.kill(),
+            Fault::Suspend => self.servers[old].process.signal(Signal::STOP),
+            Fault::Terminate => self.servers[old].process.signal(Signal::TERM),
+            Fault::Failover => expect(port, "FAILOVER", "OK"),
+        }
+        wait_until("another primary", || {
+            let mut others = self.servers.iter().filter(|server| server.port != port);
+            others.any(|server| {
+                query(server.port, "INFO deployment")
+                    .is_ok_and(|info| info.contains("role:primary"))
+            })
+        });
+        match fault {
+            Fault::Kill | Fault::Terminate => {
+                self.servers[old].process.wait();
+                self.servers[old].restart();
+            }
+            Fault::Suspend => self.servers[old].process.signal(Signal::CONT),
+            Fault::Failover => {}
+        }
+        expect(port, "INFO deployment", "deployment_role:replica");
+        self.settle();
+    }
+}
+
+/// The requests of a round with the number `{n}`, and their replies. `{m}` is the number before it.
+/// `;` separates pipelined requests, and `|` those that wait for the earlier replies.
+const ROUNDS: [(&str, &str); 9] = [
+    ("INCR a", ":{n}"),
+    ("INCRBY b 0;GET b;SETNX b 0;INCR b;GET b", ":{m};{m};:0;:{n};{n}"),
+    ("MULTI|INCR c|EXEC", "+OK;+QUEUED;[:{n}]"),
+    ("EVAL return(redis.call('incr','d')) 0|WAIT 0 1000", ":{n};:*"),
+    ("SELECT 4;INCR e;SELECT 5;INCR e", "+OK;:{n};+OK;:{n}"),
+    ("RPUSH jobs {n}", ":*"),
+    ("BLPOP jobs 0", "[jobs {n}]"),
+    ("XADD log {n}-0 f v", "{n}-0"),
+    ("XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS log >", "[[log [[{n}-0 [f v]]]]]"),
+];
+
+fn run_round(connection: &mut Connection, (requests, replies): (&str, &str), number: u64) {
+    let fill = |text: &str| {
+        text.replace("{n}", &number.to_string()).replace("{m}", &(number - 1).to_string())
+    };
+    let (requests, expected) = (fill(requests), fill(replies));
+    let pipelines = requests.split('|').map(|step| Vec::from_iter(step.split(';')));
+    let replies = pipelines.flat_map(|lines| connection.pipeline(&lines).expect(&requests));
+    for (reply, expected) in replies.map(|reply| show(&reply)).zip(expected.split(';')) {
+        let matches =
+            expected.strip_suffix('*').map_or(reply == expected, |start| reply.starts_with(start));
+        assert!(matches, "{requests}: {reply} instead of {expected}");
+    }
+}
+
+fn run_through_failovers(uses_tls: bool, faults: &[Fault]) {
+    let mut set = start("", uses_tls);
+    let port = set.proxy(SPARE);
+    application(port, uses_tls).ask("XGROUP CREATE log g 0 MKSTREAM").unwrap();
+    // All clients run the same number of rounds, so that the consumers end with their producers.
+    let (latest, is_ending) = (AtomicU64::new(0), AtomicBool::new(false));
+    thread::scope(|scope| {
+        let (latest, is_ending) = (&latest, &is_ending);
+        for (index, round) in ROUNDS.into_iter().enumerate() {
+            scope.spawn(move || {
+                let mut connection = application(port, uses_tls);
+                let is_over = |number| {
+                    is_ending.load(Ordering::SeqCst) && number > latest.load(Ordering::SeqCst)
+                };
+                let is_consumer = matches!(index, 6 | 8);
+                for number in
+                    (1..).take_while(|number| !is_over(*number + 10 * u64::from(is_consumer)))
+                {
+                    run_round(&mut connection, round, number);
+                    if !is_ending.load(Ordering::SeqCst) {
+                        latest.fetch_max(number + 20, Ordering::SeqCst);
+                    }
+                }
+            });
+        }
+        let _ending = SetOnDrop(is_ending);
+        for fault in faults {
+            set.replace_primary(*fault);
+        }
+    });
+}
+
+/// Ends the clients also if the test has failed.
+struct SetOnDrop<'f>(&'f AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::SeqCst);
+    }
+}
+
+#[test]
+fn every_request_runs_once_through_every_kind_of_failover() {
+    run_through_failovers(false, &[Fault::Kill, Fault::Suspend, Fault::Terminate, Fault::Failover]);
+}
+
+#[test]
+fn the_same_holds_with_tls() {
+    run_through_failovers(true, &[Fault::Kill, Fault::Terminate]);
+}
+
+#[test]
+fn a_primary_that_restarts_at_once_finds_the_reply_logs_in_its_aof() {
+    let mut set = start("appendonly yes\nappendfsync always\nlossless-lease 3000", false);
+    let (primary, replicas) = (set.primary(), set.with_role("replica"));
+    let (mut writer, port) = (application(set.proxy(SPARE), false), set.servers[primary].port);
+    writer.ask("INCR k").unwrap();
+    expect(port, "BGREWRITEAOF", "");
+    expect(port, "INFO persistence", "aof_rewrite_in_progress:0");
+    set.signal(&replicas, Signal::STOP);
+    writer.send(&["INCR k"]).unwrap();
+    expect(port, "INFO commandstats", "cmdstat_incr:calls=2");
+    set.servers[primary].process.kill();
+    set.servers[primary].restart();
+    set.signal(&replicas, Signal::CONT);
+    assert_eq!(show(&writer.reply().unwrap()), ":2");
+    assert_eq!(writer.show("INCR k").unwrap(), ":3");
+}
+
+#[test]
+fn the_state_of_a_connection_continues_or_fails_as_its_client_expects() {
+    let mut set = start("", false);
+    let [mut watching, mut queueing, mut blocked, mut tailing, mut subscriber] =
+        [(); 5].map(|()| connect(set.proxy(SPARE)));
+    watching.ok("WATCH k");
+    queueing.lines(&["HELLO 3", "CLIENT SETNAME worker", "MULTI", "INCR k"]);
+    blocked.send(&requests(["BRPOP jobs 0"]));
+    tailing.send(&requests(["XREAD BLOCK 0 STREAMS log $"]));
+    subscriber.line("SUBSCRIBE news");
+    expect(set.proxy(SPARE), "INFO clients", "blocked_clients:2");
+    set.replace_primary(Fault::Terminate);
+
+    assert_eq!(watching.lines(&["MULTI", "SET k 7", "EXEC"])[2], "(null)");
+    assert_eq!(queueing.lines(&["EXEC", "CLIENT GETNAME", "WAIT 2 0"]), ["[:1]", "worker", ":2"]);
+    expect(set.proxy(SPARE), "LPUSH jobs first", ":1");
+    assert_eq!(blocked.replies(1), ["[jobs first]"]);
+    assert_eq!((tailing.rest(), subscriber.rest()), (String::new(), String::new()));
+}
+
+#[test]
+fn a_blocked_client_of_a_stopping_primary_gets_no_error() {
+    let mut set = Deployment::start(3, "lossless-lease 3000");
+    let old = set.primary();
+    let clients = [set.proxy(old), set.servers[old].port].map(|port| {
+        let mut client = connect(port);
+        client.send(&requests(["BRPOP jobs 0"]));
+        client
+    });
+    expect(set.proxy(old), "INFO clients", "blocked_clients:2");
+    set.replace_primary(Fault::Terminate);
+    assert_eq!(clients.map(|mut client| client.rest()), ["", ""]);
+}
+
+#[test]
+fn check_sees_no_error_behind_a_proxy_that_stays_up() {
+    let mut set = start("", false);
+    let address = format!("127.0.0.1:{}", set.proxy(SPARE));
+    let dir = TestDir::new();
+    let mut check = dir.spawn(tool(&["check", "--json", "--timeout-ms", "60000", &address]));
+    expect(set.proxy(SPARE), "RANDOMKEY", "key_");
+    set.replace_primary(Fault::Kill);
+    check.signal(Signal::INT);
+    check.wait();
+    for field in ["lost", "duplicates", "disconnects", "read_errors", "write_errors"] {
+        assert!(dir.log().contains(&format!("\"{field}\":0")), "{}", dir.log());
+    }
+}
+
+#[test]
+fn a_disconnect_by_the_server_reaches_the_client() {
+    let set = start("lossless-lease 3000", false);
+    let mut killed = application(set.proxy(SPARE), false);
+    killed.ask("SET k v").unwrap();
+    expect(set.proxy(SPARE), "CLIENT KILL USER app", ":1");
+    assert!(killed.ask("GET k").is_err());
+
+    let mut idle = connect(set.proxy(SPARE));
+    idle.ok("SET k v");
+    expect(set.proxy(SPARE), "CONFIG SET timeout 1", "OK");
+    assert_eq!(idle.rest(), "");
+}
+
+#[test]
+fn a_lasting_outage_gives_errors_on_the_same_connection() {
+    let set = start("lossless-lease 3000", false);
+    let [mut writer, mut reader] = [(); 2].map(|()| connect(set.proxy(SPARE)));
+    writer.ok("SET k v");
+    expect(set.proxy(SPARE), "CONFIG SET min-replicas-to-write 3", "OK");
+    assert_eq!(reader.lines(&["MULTI", "GET k", "EXEC", "PUBLISH news 1"])[2..], ["[v]", ":0"]);
+    assert!(writer.line("SET k new").starts_with("-NOREPLICAS"));
+    assert_eq!(writer.line("GET k"), "v");
+}
+
+#[test]
+fn no_reply_with_a_password_reaches_the_aof() {
+    let set = start("appendonly yes\nappendfsync always\nlossless-lease 3000", false);
+    let mut client = connect(set.proxy(SPARE));
+    client.ok("SET k first");
+    client.lines(&["CONFIG GET requirepass", "SET k second"]);
+    client.lines(&["MULTI", "CONFIG GET requirepass", "SET k third", "EXEC"]);
+    client.lines(&["ECHO visible", "SET k fourth"]);
+    let files = std::fs::read_dir(set.servers[set.primary()].dir.file("appendonlydir")).unwrap();
+    let bytes = files.flat_map(|file| std::fs::read(file.unwrap().path()).unwrap());
+    let text = String::from_utf8_lossy(&Vec::from_iter(bytes)).into_owned();
+    assert!(text.contains("visible") && !text.contains(PASSWORD), "{text}");
+}
+
+#[test]
+fn a_pipeline_that_is_written_before_any_reply_is_read_completes() {
+    const COUNT: usize = 20_000;
+    let set = start("lossless-lease 3000", false);
+    let value = "v".repeat(1000);
+    expect(set.proxy(SPARE), &format!("SET large {value}"), "OK");
+    let mut client = connect(set.proxy(SPARE));
+    let write = format!("SET other {value}");
+    let reads = std::iter::repeat_n("GET large", COUNT);
+    client.send(&requests(reads.chain(std::iter::repeat_n(write.as_str(), COUNT))));
+    let replies = client.replies(2 * COUNT);
+    assert_eq!((&replies[COUNT - 1], replies[2 * COUNT - 1].as_str()), (&value, "+OK"));
+}
+
+#[test]
+fn a_fetch_ends_the_old_connection_and_needs_the_same_user() {
+    let set = Deployment::start(3, &format!("{APP}\nlossless-lease 3000"));
+    let port = set.servers[set.primary()].port;
+    let proxy = |login: &str| {
+        let mut connection = Connection::open(port).unwrap();
+        connection.pipeline(&["DEPLOYMENT PROXIED RESUMABLE -", login]).unwrap();
+        connection
+    };
+    let mut old = proxy("AUTH app pw");
+    let id = old.show("DEPLOYMENT REPLIES OPEN").unwrap().replace(':', "");
+    old.pipeline(&["INCR k", "INCR k"]).unwrap();
+    expect(port, "INFO deployment", "deployment_reply_logs:1");
+    old.send(&["BLPOP jobs 0"]).unwrap();
+    expect(port, "INFO clients", "blocked_clients:1");
+
+    let fetch = format!("DEPLOYMENT REPLIES FETCH {id} 1");
+    assert!(proxy("PING").show(&fetch).unwrap().starts_with("-NOAUTH"));
+    assert!(proxy(&format!("AUTH {PASSWORD}")).show(&fetch).unwrap().contains("unknown"));
+    expect(port, "INFO clients", "blocked_clients:1");
+    assert_eq!(
+        proxy("AUTH app pw").call(&fetch).unwrap(),
+        wire::value::Value::Bulk(b":2\r\n".into())
+    );
+    expect(port, "RPUSH jobs first", ":1");
+    assert!(old.reply().is_err());
+    expect(port, "LLEN jobs", ":1");
+}
+
+#[test]
+fn a_takeover_that_may_lose_writes_disconnects_the_clients_that_have_written() {
+    let mut set = start("", false);
+    let mut writer = application(set.proxy(SPARE), false);
+    let (primary, replicas) = (set.primary(), set.with_role("replica"));
+    writer.ask("INCR k").unwrap();
+    set.signal(&replicas[..1], Signal::STOP);
+    writer.ask("INCR k").unwrap();
+    // The witnesses keep their files, but the copies with the second write are gone.
+    let lost = [primary, replicas[1]];
+    set.signal(&lost, Signal::STOP);
+    for index in lost {
+        set.servers[index].process.kill();
+    }
+    set.signal(&replicas[..1], Signal::CONT);
+    for index in lost {
+        set.servers[index].restart();
+    }
+    expect(set.servers[replicas[0]].port, "LOSSLESS TAKEOVER FORCE", "OK");
+    assert!(writer.ask("INCR k").is_err());
+}
+
+#[test]
+fn a_subscriber_of_a_cluster_is_disconnected_when_its_node_goes_silent() {
+    let cluster = Deployment::start(4, TWO_SHARDS);
+    let entry = cluster.proxy(cluster.with_role("replica")[0]);
+    let mut subscriber = connect(entry);
+    subscriber.line("SUBSCRIBE news");
+    let has_it = |index: &usize| {
+        query(cluster.servers[*index].port, "PUBSUB NUMSUB news").unwrap().contains(":1")
+    };
+    let node = cluster.with_role("primary").into_iter().find(has_it).expect("a subscription");
+    cluster.signal(&[node], Signal::STOP);
+    assert_eq!(subscriber.rest(), "");
+    cluster.signal(&[node], Signal::CONT);
+}
+
+#[test]
+fn a_blocked_client_of_a_cluster_keeps_waiting_through_a_planned_failover() {
+    let directives = "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 2";
+    let cluster = Deployment::start(3, &format!("{directives}\nlossless-lease 3000"));
+    let (old, replicas) = (cluster.primary(), cluster.with_role("replica"));
+    let [mut blocked, mut timer] = [(); 2].map(|()| connect(cluster.proxy(replicas[0])));
+    blocked.send(&requests(["BLPOP jobs 0"]));
+    // A request that has waited for a second is not a sign of a lost node.
+    assert_eq!(timer.line("BLPOP nothing 1.2"), "(null)");
+    expect(cluster.servers[replicas[0]].port, "CLUSTER FAILOVER", "OK");
+    expect(cluster.servers[old].port, "INFO deployment", "deployment_role:replica");
+    expect(cluster.proxy(old), "RPUSH jobs first", ":1");
+    assert_eq!(blocked.replies(1), ["[jobs first]"]);
+}

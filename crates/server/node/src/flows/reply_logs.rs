@@ -1,0 +1,59 @@
+//! Replicates the replies of the proxies' clients together with their writes, and ends their
+//! connections. See docs/internals/exactly-once.md.
+
+use crate::node::Node;
+use crate::reply_table::{GroupNote, Record};
+use machine::{CloseReason, Instant, Now};
+use session::Session;
+
+impl Node {
+    /// Ends the open group of writes with their replies. That has to precede whatever takes the end
+    /// of the replication stream for a final one.
+    #[inline]
+    pub(crate) fn end_write_group(&mut self) {
+        if self.stream.has_open_group() {
+            self.stream.end_group(&self.reply_table.take_note());
+        }
+    }
+
+    /// At the end of an event-loop iteration. A replica that has come online gets the open logs.
+    #[inline]
+    pub(crate) fn replicate_replies(&mut self) {
+        if self.role.is_primary()
+            && !self.pause.stops_stream()
+            && self.reply_table.share_after_join(self.replica_links.replicas().joins())
+        {
+            self.stream.begin_group();
+        }
+        self.end_write_group();
+    }
+
+    /// Applies a PING of the primary or the AOF. Returns whether it concerns only the reply table.
+    pub(super) fn apply_group_note(&mut self, ping: &[&[u8]], now: Instant) -> bool {
+        let Some(note) = GroupNote::parse(ping) else { return false };
+        self.reply_table.apply_note(note, now);
+        note != GroupNote::Term
+    }
+
+    pub(super) fn on_resumable_closed(
+        &mut self,
+        session: &Session,
+        why: CloseReason,
+        now: Instant,
+    ) {
+        let Some(resumable) = &session.resumable else { return };
+        if why == CloseReason::Local && !resumable.is_retired {
+            self.retirements.on_disconnected(session.id, now);
+        }
+        if let Some(recorder) = resumable.recorder.as_ref().filter(|_| self.role.is_primary()) {
+            self.reply_table.record(Record::Close { id: recorder.id }, now);
+        }
+    }
+
+    /// Called from cron.
+    pub(crate) fn tick_reply_logs(&mut self, now: Now) {
+        self.reply_table.expire(now.mono);
+        let has_outage = self.role.is_primary() && self.rejects_data_commands(now);
+        self.retirements.tick(has_outage, now.mono);
+    }
+}

@@ -1,0 +1,134 @@
+//! The PINGs in the replication stream that enclose a group of writes and carry their replies.
+//! docs/internals/formats.md has their format.
+
+use crate::lossless_mode::LosslessMode;
+use session::ReplyRun;
+use wire::number::{parse_u64, write_u64};
+use wire::reply_scanner::ReplyScanner;
+use wire::request::BIG_BULK;
+
+/// Precedes the writes of a group.
+pub(crate) const BEGIN_GROUP: &[u8] = b"*2\r\n$4\r\nPING\r\n$5\r\ngroup\r\n";
+/// The start of a PING with an argument.
+const PING: &[u8] = b"*2\r\n$4\r\nPING\r\n$";
+/// Begins the argument of the PING that ends a group.
+const END_PREFIX: &[u8] = b"replies\n";
+
+/// What a PING of the primary means for a group.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum GroupNote<'n> {
+    Begin,
+    /// With the [`Record`]s of the group.
+    End(&'n [u8]),
+    /// A record of lossless mode, which no primary writes inside one of its own groups.
+    Term,
+}
+
+impl<'n> GroupNote<'n> {
+    /// Reads the words of a PING.
+    #[inline]
+    pub(crate) fn parse(ping: &[&'n [u8]]) -> Option<Self> {
+        match *ping {
+            [_, b"group"] => Some(GroupNote::Begin),
+            [_, text] if let Some(records) = text.strip_prefix(END_PREFIX) => {
+                Some(GroupNote::End(records))
+            }
+            _ => LosslessMode::is_note(ping).then_some(GroupNote::Term),
+        }
+    }
+}
+
+/// Encodes the PING that ends a group.
+pub(super) fn encode_end(records: &[u8]) -> Vec<u8> {
+    let mut note = Vec::with_capacity(records.len() + 48);
+    note.extend_from_slice(PING);
+    write_u64((END_PREFIX.len() + records.len()) as u64, &mut note);
+    for part in [b"\r\n", END_PREFIX, records, b"\r\n"] {
+        note.extend_from_slice(part);
+    }
+    note
+}
+
+/// Whether the input after the beginning of a group has all of that group, and a decoder will not
+/// stop for a large argument in it.
+pub(crate) fn is_group_complete(mut input: &[u8]) -> bool {
+    while let Ok(Some(len)) = ReplyScanner::default().find(input)
+        && len < BIG_BULK
+    {
+        let text = input.strip_prefix(PING).and_then(|rest| Some(split_line(rest)?.1));
+        if text.is_some_and(|text| text.starts_with(END_PREFIX)) {
+            return true;
+        }
+        input = &input[len..];
+    }
+    false
+}
+
+fn split_line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let end = bytes.iter().position(|byte| *byte == b'\n')?;
+    Some((&bytes[..end], &bytes[end + 1..]))
+}
+
+/// A change of one reply log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Record<'r> {
+    /// A connection of this user begins an empty log.
+    Open { id: u64, user: &'r [u8] },
+    /// The proxy has the replies up to `received`, and the log gets those of `run`.
+    Replies { id: u64, received: u64, run: ReplyRun<'r> },
+    /// The connection has ended, and the proxy may still ask.
+    Close { id: u64 },
+    /// The proxy will not ask.
+    End { id: u64 },
+}
+
+impl<'r> Record<'r> {
+    pub(super) fn id(&self) -> u64 {
+        let (Record::Open { id, .. }
+        | Record::Replies { id, .. }
+        | Record::Close { id }
+        | Record::End { id }) = self;
+        *id
+    }
+
+    /// Appends a line with the kind, the numbers and the length of a payload, and that payload.
+    pub(super) fn encode(&self, into: &mut Vec<u8>) {
+        let (kind, numbers, payload): (&str, &[u64], &[u8]) = match *self {
+            Record::Open { id, user } => ("open", &[id], user),
+            Record::Replies { id, received, run } => {
+                ("log", &[id, received, run.after, run.count], run.bytes)
+            }
+            Record::Close { id } => ("close", &[id], &[]),
+            Record::End { id } => ("end", &[id], &[]),
+        };
+        into.extend_from_slice(kind.as_bytes());
+        for number in numbers.iter().copied().chain([payload.len() as u64]) {
+            into.push(b' ');
+            write_u64(number, into);
+        }
+        into.push(b'\n');
+        into.extend_from_slice(payload);
+    }
+
+    /// Removes the first record from `bytes`, unless there is no valid one.
+    pub(super) fn take(bytes: &mut &'r [u8]) -> Option<Self> {
+        let (line, rest) = split_line(bytes)?;
+        let mut words = line.split(|byte| *byte == b' ');
+        let (kind, len) = (words.next()?, parse_u64(words.next_back()?)?);
+        let (payload, rest) = rest.split_at_checked(usize::try_from(len).ok()?)?;
+        let mut number = || parse_u64(words.next()?);
+        let id = number()?;
+        let record = match kind {
+            b"open" => Record::Open { id, user: payload },
+            b"log" => {
+                let (received, after, count) = (number()?, number()?, number()?);
+                Record::Replies { id, received, run: ReplyRun { after, count, bytes: payload } }
+            }
+            b"close" => Record::Close { id },
+            b"end" => Record::End { id },
+            _ => return None,
+        };
+        *bytes = rest;
+        Some(record)
+    }
+}

@@ -1,0 +1,128 @@
+//! Passes the bytes of a pair from one end to the other, with backpressure.
+
+use super::replica_reads::Offer;
+use super::{Forwarder, MAX_QUEUED};
+use crate::client_state::Disconnect;
+use crate::pairs::End;
+use crate::resumption::Output;
+use machine::{Action, ConnId, Instant, Out};
+
+impl Forwarder {
+    pub(super) fn received(&mut self, conn: ConnId, bytes: &[u8], now: Instant, out: &mut Out) {
+        let Some(End { other, client, finished: false }) = self.pairs.end_mut(conn) else {
+            // The server is not connected yet, or the client is being closed.
+            return out.act(Action::PauseReads { conn });
+        };
+        let other = *other;
+        let forwarded = match client {
+            Some(client) => {
+                let is_held = self.holds.contains_key(&client.route) && client.state.can_wait();
+                if is_held || client.is_blocked() {
+                    return out.act(Action::PauseReads { conn });
+                }
+                self.forward_requests(conn, other, bytes, now, out)
+            }
+            None => self.forward_replies(other, conn, bytes, now, out),
+        };
+        out.consumed(*forwarded.as_ref().unwrap_or(&bytes.len()));
+        if forwarded.is_err() {
+            self.pairs.remove(conn);
+            for end in [conn, other] {
+                self.readers.remove(end, now, out);
+                out.close_after_flush(end);
+            }
+        }
+    }
+
+    /// Returns how much of a client's input has been taken.
+    fn forward_requests(
+        &mut self,
+        conn: ConnId,
+        server: ConnId,
+        bytes: &[u8],
+        now: Instant,
+        out: &mut Out,
+    ) -> Result<usize, Disconnect> {
+        let (mut at, mut own_requests) = (0, Vec::new());
+        let is_reading = out.queued(conn) <= MAX_QUEUED;
+        while at < bytes.len() {
+            match self.offer_to_replica(conn, &bytes[at..], now, out) {
+                Offer::Taken(len) => {
+                    at += len;
+                    continue;
+                }
+                Offer::Later => break,
+                Offer::Declined => {}
+            }
+            let client = self.pairs.client_mut(conn).ok_or(Disconnect)?;
+            if self.drain_end.is_some() && client.state.begins_pop(&bytes[at..]) {
+                self.finished(conn, now, out);
+                return Ok(bytes.len());
+            }
+            let taken = client.on_input(&bytes[at..], is_reading, now, &mut own_requests)?;
+            if !own_requests.is_empty() {
+                out.queue(server, &own_requests);
+                own_requests.clear();
+            }
+            let Some(len) = taken else {
+                client.awaits_primary = true;
+                out.act(Action::PauseReads { conn });
+                // The reply to the proxy's own request must not wait for the client to read.
+                out.act(Action::ResumeReads { conn: server });
+                break;
+            };
+            out.queue(server, &bytes[at..at + len]);
+            at += len;
+        }
+        limit_queue(conn, server, out);
+        Ok(at)
+    }
+
+    /// Returns how much of a server's output has been taken.
+    fn forward_replies(
+        &mut self,
+        conn: ConnId,
+        server: ConnId,
+        bytes: &[u8],
+        now: Instant,
+        out: &mut Out,
+    ) -> Result<usize, Disconnect> {
+        let client = self.pairs.client_mut(conn).ok_or(Disconnect)?;
+        let (was_blocked, could_wait) = (client.is_blocked(), client.state.can_wait());
+        // A client that has given up may repeat its requests by itself.
+        if client.is_interrupted() && out.is_disconnected(conn) {
+            return Err(Disconnect);
+        }
+        let mut output = Output::default();
+        let taken = client.on_output(bytes, now, &mut output);
+        out.queue(conn, output.to_client);
+        let taken = taken?;
+        if !output.to_server.is_empty() {
+            out.queue_owned(server, output.to_server);
+        }
+        if client.is_blocked() {
+            return Ok(taken);
+        }
+        // A client that writes its whole pipeline before it reads must not wait for its replies.
+        let is_backed_up = limit_queue(server, conn, out);
+        let is_released = client.awaits_primary && (is_backed_up || !client.state.awaits_replies());
+        client.awaits_primary &= !is_released;
+        // A transaction that has turned out to be open may still end before the failover.
+        let leaves_hold = could_wait && !client.state.can_wait() && !self.holds.is_empty();
+        if was_blocked || is_released || leaves_hold {
+            out.act(Action::ResumeReads { conn });
+        }
+        Ok(taken)
+    }
+}
+
+/// Stops reading from one end while too much is queued for the other. Returns whether it has.
+#[inline]
+fn limit_queue(from: ConnId, to: ConnId, out: &mut Out) -> bool {
+    let is_full = out.queued(to) > MAX_QUEUED;
+    if is_full {
+        out.act(Action::PauseReads { conn: from });
+        out.notify_when_drained(to);
+    }
+    is_full
+}

@@ -1,0 +1,483 @@
+//! Continues a client on a new connection, so that each of its requests runs exactly once.
+//!
+//! The proxy keeps every request until it is answered. Before the client's first write, it opens a
+//! reply log on the primary. After a failover it fetches the replies of the requests that have run,
+//! and sends the others again. docs/internals/exactly-once.md has the rules.
+
+mod kept;
+mod kinds;
+
+pub(crate) use kept::Budget;
+
+use crate::client_state::{ClientState, Disconnect};
+use crate::greeting::ConnectionName;
+use kept::KeptRequests;
+use kinds::{Blocking, Kind, may_block};
+use machine::{Instant, Span};
+use wire::command::{Command, CommandId};
+use wire::number::parse_u64;
+use wire::reply_scanner::ReplyScanner;
+use wire::request::encode;
+use wire::resumable::{MAX_IDLE_LOG_LEN, Notice};
+
+/// An incomplete reply is held back up to this length, because a client that has a part of a reply
+/// cannot be resumed.
+const MAX_HELD: usize = 1 << 20;
+/// Up to this average length, the replies of reads are replicated with a write that follows them.
+/// Above it, a round trip costs less, so the write waits until the reads are answered.
+const SMALL_REPLY: usize = 1 << 10;
+/// A connection that has lasted this long has ended an interruption.
+const STABLE: Span = Span::secs(1);
+
+/// The bytes that result from one input.
+#[derive(Default)]
+pub(crate) struct Output<'r> {
+    pub(crate) to_server: Vec<u8>,
+    pub(crate) to_client: &'r [u8],
+}
+
+/// What happens to a client's next request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Admission {
+    Send,
+    /// It waits until the server has answered all earlier requests.
+    Wait,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Phase {
+    Forwarding,
+    /// A new server is sent the client's state, with which its user is known.
+    Connecting,
+    Fetching,
+    /// The server is sent the state again, because fetched replies have changed it.
+    Restoring,
+    /// A reply log is being opened, for a first write or for the requests that are sent again.
+    Opening {
+        resends: bool,
+    },
+}
+
+/// The reply log on the server.
+#[derive(Debug)]
+struct Log {
+    id: u64,
+    /// The number of the client's request that precedes the log's first.
+    base: u64,
+    /// The server has been told that the proxy has the replies up to this request of the client.
+    received: u64,
+    /// Roughly how many bytes of logged replies have arrived since.
+    unacknowledged_len: usize,
+    logs_reads: bool,
+}
+
+/// What a client has done that limits how it can be resumed.
+#[derive(Default, Debug)]
+struct History {
+    has_written: bool,
+    /// No server could show that the client's latest writes have survived.
+    has_unlogged_writes: bool,
+    has_cursor: bool,
+    is_bound: bool,
+    /// The numbers of its latest requests of two sorts.
+    last_unlogged_read: u64,
+    last_blocking: u64,
+    average_reply_len: usize,
+}
+
+/// The loss of a connection.
+#[derive(Clone, Copy, Debug)]
+struct Interruption {
+    began: Instant,
+    /// When the requests were sent again.
+    resumed: Option<Instant>,
+    /// The client had no request in flight when a planned failover began.
+    is_planned: bool,
+}
+
+/// What the proxy needs to continue one client.
+#[derive(Debug)]
+pub(crate) struct Resumption {
+    phase: Phase,
+    kept: KeptRequests,
+    log: Option<Log>,
+    /// The server has refused a log, so the requests in flight have none.
+    is_log_refused: bool,
+    history: History,
+    /// The server's name for the connection. `Some(None)`: it is of an earlier release.
+    connection: Option<Option<ConnectionName>>,
+    interruption: Option<Interruption>,
+    /// Since when the oldest unanswered request has been the server's next one.
+    waiting_since: Instant,
+    scanner: ReplyScanner,
+}
+
+/// Requests.
+impl Resumption {
+    pub(crate) fn new(budget: Budget) -> Self {
+        Resumption {
+            phase: Phase::Forwarding,
+            kept: KeptRequests::new(budget),
+            log: None,
+            is_log_refused: false,
+            history: History::default(),
+            connection: None,
+            interruption: None,
+            waiting_since: Instant::default(),
+            scanner: ReplyScanner::default(),
+        }
+    }
+
+    /// Whether the client's requests wait for the replies to the proxy's own.
+    #[inline]
+    pub(crate) fn is_busy(&self) -> bool {
+        self.phase != Phase::Forwarding
+    }
+
+    /// Prepares the server for a request that begins with this input and command. `is_reading`: the
+    /// client takes its replies, so that waiting for them ends.
+    #[inline]
+    pub(crate) fn admit(
+        &mut self,
+        (input, command): (&[u8], Option<&Command>),
+        state: &ClientState,
+        is_reading: bool,
+        to_server: &mut Vec<u8>,
+    ) -> Admission {
+        let kind = if input[0] == b'*' { Kind::of(command) } else { Kind::Binding };
+        let answered = state.answered();
+        let may_wait =
+            state.awaits_replies() && is_reading && answered >= self.history.last_blocking;
+        // With a new log, a client whose earlier writes have none can be resumed again.
+        let needs_log = (kind == Kind::Write || self.history.has_unlogged_writes && is_reading)
+            && !self.is_log_refused
+            && self.connection != Some(None);
+        match (kind, &mut self.log) {
+            (Kind::Login | Kind::Binding, Some(_)) if may_wait => return Admission::Wait,
+            // A server of an earlier release would reply to the notice.
+            (Kind::Binding, _) if self.connection.is_none() => return Admission::Wait,
+            (Kind::Binding, _) => self.leave(state, to_server),
+            (Kind::Login, _) => self.end_log(state, to_server),
+            (Kind::Write, None) if needs_log && may_wait => return Admission::Wait,
+            (_, None) if needs_log && !state.awaits_replies() && !state.is_in_transaction() => {
+                self.open_log(false, to_server);
+                return Admission::Wait;
+            }
+            (Kind::Write, Some(log)) if answered < self.history.last_unlogged_read && may_wait => {
+                log.set_logs_reads(self.history.average_reply_len <= SMALL_REPLY, to_server);
+                return Admission::Wait;
+            }
+            (_, Some(log)) if kind != Kind::Read || log.logs_reads => {
+                log.acknowledge(answered, to_server);
+                if self.history.average_reply_len > SMALL_REPLY {
+                    log.set_logs_reads(false, to_server);
+                }
+            }
+            _ => {}
+        }
+        Admission::Send
+    }
+
+    /// Takes a part of a request that `state` has just taken. Only this decides what may run again:
+    /// [`Resumption::admit`] may have seen too little of the request.
+    #[inline]
+    pub(crate) fn on_request_part(&mut self, part: &[u8], state: &ClientState, now: Instant) {
+        if !state.is_between_requests() {
+            return self.kept.push(state.sent() + 1, part, None);
+        }
+        let (command, number) = (state.last_command(), state.sent());
+        let (kind, history) = (Kind::of(command), &mut self.history);
+        self.kept.push(number, part, Some(kind));
+        if number == state.answered() + 1 {
+            self.waiting_since = now;
+        }
+        if let Some(command) = command {
+            use CommandId::{Hscan, Scan, Sscan, Zscan};
+            history.has_cursor |= matches!(command.id, Scan | Hscan | Sscan | Zscan);
+            history.last_blocking = if may_block(command) { number } else { history.last_blocking };
+        }
+        match (kind, &self.log) {
+            (Kind::Read, Some(log)) if !log.logs_reads => history.last_unlogged_read = number,
+            (Kind::Read | Kind::Harmless, _) | (Kind::Login, None) => {}
+            (Kind::Write, Some(_)) => history.has_written = true,
+            (Kind::Write, None) => self.on_unlogged_writes(state),
+            (Kind::Login, Some(_)) => {
+                self.log = None;
+                self.on_unlogged_writes(state);
+            }
+            (Kind::Unrepeatable, _) => self.kept.forget_through(number),
+            (Kind::Binding, _) => history.is_bound = true,
+        }
+    }
+
+    fn on_unlogged_writes(&mut self, state: &ClientState) {
+        self.history.has_unlogged_writes = true;
+        self.kept.forget_through(state.sent());
+    }
+
+    fn open_log(&mut self, resends: bool, to_server: &mut Vec<u8>) {
+        encode(&["DEPLOYMENT", "REPLIES", "OPEN"], to_server);
+        self.phase = Phase::Opening { resends };
+    }
+
+    /// Lets the server discard the log. The requests in flight can then not be resumed.
+    pub(crate) fn end_log(&mut self, state: &ClientState, to_server: &mut Vec<u8>) {
+        if !self.is_busy() && state.is_between_requests() && self.log.take().is_some() {
+            Notice::EndLog.encode(to_server);
+            self.on_unlogged_writes(state);
+        }
+    }
+
+    /// The client will not be resumed, so the server should send it errors as to any other.
+    pub(crate) fn leave(&mut self, state: &ClientState, to_server: &mut Vec<u8>) {
+        self.history.is_bound = true;
+        if matches!(self.connection, Some(Some(_))) && state.is_between_requests() {
+            Notice::Leave.encode(to_server);
+        }
+    }
+
+    /// Whether the client can never be resumed any more.
+    #[inline]
+    pub(crate) fn has_ended(&self, state: &ClientState) -> bool {
+        self.history.is_bound || state.is_pinned()
+    }
+}
+
+impl Log {
+    #[inline]
+    fn acknowledge(&mut self, answered: u64, to_server: &mut Vec<u8>) {
+        if answered > std::mem::replace(&mut self.received, answered) {
+            Notice::Received(answered - self.base).encode(to_server);
+            self.unacknowledged_len = 0;
+        }
+    }
+
+    fn set_logs_reads(&mut self, logs_reads: bool, to_server: &mut Vec<u8>) {
+        if std::mem::replace(&mut self.logs_reads, logs_reads) != logs_reads {
+            Notice::LogReads(logs_reads).encode(to_server);
+        }
+    }
+}
+
+/// Replies.
+impl Resumption {
+    /// Takes a server's output after its greeting, and returns how much of it.
+    pub(crate) fn on_replies<'r>(
+        &mut self,
+        bytes: &'r [u8],
+        state: &mut ClientState,
+        now: Instant,
+        output: &mut Output<'r>,
+    ) -> Result<usize, Disconnect> {
+        let mut at = 0;
+        loop {
+            if matches!(self.phase, Phase::Connecting | Phase::Restoring) && !state.is_repeating() {
+                self.fetch_or_reopen(state, now, &mut output.to_server);
+            }
+            if !self.is_busy() && !state.is_repeating() {
+                break;
+            }
+            let Some(len) = self.scanner.find(&bytes[at..]).map_err(|_| Disconnect)? else {
+                return Ok(at);
+            };
+            self.on_own_reply(&bytes[at..at + len], state, now, output)?;
+            at += len;
+        }
+        if at < bytes.len() {
+            let len = self.take_client_replies(&bytes[at..], state, now)?;
+            output.to_client = &bytes[at..at + len];
+            at += len;
+            let is_logged = state.answered() > self.history.last_unlogged_read;
+            if let Some(log) = self.log.as_mut().filter(|_| is_logged && !state.is_pinned()) {
+                log.unacknowledged_len += len;
+                if log.unacknowledged_len > MAX_IDLE_LOG_LEN && state.is_between_requests() {
+                    log.acknowledge(state.answered(), &mut output.to_server);
+                }
+            }
+        }
+        Ok(at)
+    }
+
+    /// Returns how many bytes the client gets now.
+    fn take_client_replies(
+        &mut self,
+        bytes: &[u8],
+        state: &mut ClientState,
+        now: Instant,
+    ) -> Result<usize, Disconnect> {
+        let mut at = 0;
+        while at < bytes.len() && !state.is_pinned() {
+            let rest = &bytes[at..];
+            let len = match state.is_between_replies().then(|| self.scanner.find(rest)) {
+                Some(Ok(Some(len))) => state.on_whole_reply(&rest[..len]).map(|()| len)?,
+                Some(Ok(None)) if rest.len() < MAX_HELD => break,
+                _ => {
+                    self.scanner = ReplyScanner::default();
+                    state.on_reply_part(rest)?
+                }
+            };
+            self.history.average_reply_len = (self.history.average_reply_len * 7 + len) / 8;
+            at += len;
+        }
+        if at > 0 {
+            self.kept.forget_through(state.settled());
+            self.is_log_refused &= state.awaits_replies();
+            self.interruption = self.interruption.filter(|_| self.is_busy());
+            self.waiting_since = now;
+        }
+        Ok(if state.is_pinned() { bytes.len() } else { at })
+    }
+
+    fn on_own_reply<'r>(
+        &mut self,
+        reply: &'r [u8],
+        state: &mut ClientState,
+        now: Instant,
+        output: &mut Output<'r>,
+    ) -> Result<(), Disconnect> {
+        match self.phase {
+            Phase::Fetching => return self.on_fetched(reply, state, now, output),
+            Phase::Opening { resends } => {
+                let id = reply.strip_prefix(b":").and_then(|id| parse_u64(id.trim_ascii_end()));
+                let base = state.settled();
+                self.log = id.map(|id| Log {
+                    id,
+                    base,
+                    received: base,
+                    unacknowledged_len: 0,
+                    logs_reads: false,
+                });
+                self.is_log_refused = id.is_none();
+                self.phase = Phase::Forwarding;
+                if resends {
+                    self.resend(state, now, &mut output.to_server);
+                } else {
+                    self.history.has_unlogged_writes &= id.is_none();
+                }
+            }
+            _ => state.on_whole_reply(reply)?,
+        }
+        Ok(())
+    }
+}
+
+/// The loss of a connection.
+impl Resumption {
+    /// The name that a server has given the latest connection.
+    pub(crate) fn connection_name(&self) -> &[u8] {
+        self.connection.as_ref().and_then(Option::as_ref).map_or(b"-", |own| &own.name)
+    }
+
+    /// A server has answered the greeting.
+    pub(crate) fn on_greeted(&mut self, name: Option<ConnectionName>) -> Result<(), Disconnect> {
+        let shares =
+            |name: &Option<ConnectionName>| name.as_ref().is_some_and(|own| own.shares_cursors);
+        let keeps_cursors = self.connection.as_ref().is_none_or(|old| shares(old) && shares(&name));
+        // A server of an earlier release takes only the clients that it always has.
+        let is_unplanned =
+            self.is_interrupted() && self.interruption.is_some_and(|last| !last.is_planned);
+        let is_lost = self.history.has_cursor && !keeps_cursors || name.is_none() && is_unplanned;
+        self.connection = Some(name);
+        if is_lost { Err(Disconnect) } else { Ok(()) }
+    }
+
+    /// The connection has ended. If the client can continue on another one, returns since when it
+    /// has been waiting. `is_planned`: it has no request in flight, and the failover was announced.
+    pub(crate) fn interrupt(
+        &mut self,
+        state: &ClientState,
+        is_planned: bool,
+        now: Instant,
+    ) -> Option<Instant> {
+        let skips_entries =
+            |request| Blocking::parse(request).is_some_and(|own| own.reads_new_entries());
+        let can_resume = self.connection != Some(None)
+            && !self.history.has_unlogged_writes
+            && !self.has_ended(state)
+            && state.can_resume()
+            && self.kept.has_all_after(state.settled())
+            && !self.kept.iter().any(skips_entries);
+        let is_recent = |last: &Interruption| last.resumed.is_none_or(|at| now.since(at) < STABLE);
+        let began = self.interruption.filter(is_recent).map_or(now, |last| last.began);
+        self.interruption = Some(Interruption { began, resumed: None, is_planned });
+        (self.phase, self.scanner) = (Phase::Connecting, ReplyScanner::default());
+        (can_resume || is_planned).then_some(began)
+    }
+
+    /// Whether the client's requests are yet to be sent to a new server.
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.interruption.is_some_and(|last| last.resumed.is_none())
+    }
+
+    fn fetch_or_reopen(&mut self, state: &mut ClientState, now: Instant, to_server: &mut Vec<u8>) {
+        if let Some(log) = &self.log {
+            let (id, received) = (log.id.to_string(), (state.answered() - log.base).to_string());
+            encode(&["DEPLOYMENT", "REPLIES", "FETCH", &id, &received], to_server);
+            self.phase = Phase::Fetching;
+        } else if self.kept.has(Kind::Write)
+            || self.history.has_written && !self.kept.has(Kind::Login)
+        {
+            self.open_log(true, to_server);
+        } else {
+            self.resend(state, now, to_server);
+        }
+    }
+
+    /// Passes on the replies of the requests that have run. The remaining ones never will.
+    fn on_fetched<'r>(
+        &mut self,
+        reply: &'r [u8],
+        state: &mut ClientState,
+        now: Instant,
+        output: &mut Output<'r>,
+    ) -> Result<(), Disconnect> {
+        (self.log, self.phase) = (None, Phase::Restoring);
+        let Some(replies) = bulk_content(reply) else {
+            self.history.has_unlogged_writes = true;
+            let is_planned = self.interruption.is_some_and(|last| last.is_planned);
+            return if is_planned { Ok(()) } else { Err(Disconnect) };
+        };
+        let version = state.setup().0;
+        let len = self.take_client_replies(replies, state, now)?;
+        if len < replies.len() || state.is_pinned() || !state.is_between_replies() {
+            return Err(Disconnect);
+        }
+        output.to_client = replies;
+        if state.setup().0 != version {
+            state.on_connected().for_each(|request| output.to_server.extend_from_slice(request));
+        }
+        Ok(())
+    }
+
+    /// Sends the unanswered requests, after those of an open transaction.
+    fn resend(&mut self, state: &mut ClientState, now: Instant, to_server: &mut Vec<u8>) {
+        self.phase = Phase::Forwarding;
+        if let Some(last) = &mut self.interruption {
+            last.resumed = Some(now);
+        }
+        if state.is_watching() {
+            Notice::BreakWatch.encode(to_server);
+        }
+        if let Some(log) = self.log.as_mut().filter(|_| self.kept.has(Kind::Read)) {
+            log.set_logs_reads(true, to_server);
+        }
+        let waited = now.since(self.waiting_since);
+        for (index, request) in self.kept.iter().enumerate() {
+            let blocking = (index == 0).then(|| Blocking::parse(request)).flatten();
+            let shortened = blocking.and_then(|blocking| blocking.shortened(waited));
+            to_server.extend_from_slice(shortened.as_deref().unwrap_or(request));
+        }
+        let history = &self.history;
+        state.on_resent(
+            !history.has_unlogged_writes && (self.log.is_some() || !history.has_written),
+        );
+        if self.log.is_none() && self.kept.has(Kind::Write) {
+            self.on_unlogged_writes(state);
+        }
+    }
+}
+
+fn bulk_content(reply: &[u8]) -> Option<&[u8]> {
+    let start = memchr::memchr(b'\n', reply.strip_prefix(b"$")?)? + 2;
+    reply[start..].strip_suffix(b"\r\n")
+}
