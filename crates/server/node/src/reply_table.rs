@@ -209,7 +209,7 @@ mod tests {
 
     const NOW: Instant = Instant(1);
 
-    /// The records of a note in the first format: a fixture.
+    /// The records of a note, in the format of 969b5c8a.
     const RECORDS: &[u8] =
         b"open 7 3\napplog 7 0 0 2 9\n+OK\r\n:5\r\nopen 8 3\nappend 8 0\nclose 7 0\n";
 
