@@ -83,7 +83,7 @@ enum Tool {
     /// acknowledged writes that are missing, and `noack` writes that were applied but not
     /// acknowledged.
     Check(check::Options),
-    /// Run a proxy for a cluster, a Sentinel-monitored primary or twemproxy pools
+    /// Run a proxy for a replica set, a cluster, a Sentinel-monitored primary or twemproxy pools
     Proxy(proxy::Options),
     /// Run a demo client that writes numbered keys to a cluster and reads them back
     Example(example::Options),

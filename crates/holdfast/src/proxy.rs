@@ -1,5 +1,6 @@
 //! `holdfast proxy`: a single address for clients that support neither Cluster nor Sentinel.
 
+mod deployment;
 pub(crate) mod embedded;
 pub(crate) mod forwarding;
 mod lifecycle;
@@ -8,13 +9,14 @@ mod tls;
 
 use crate::addresses::resolve_host;
 use crate::metrics_port;
+use crate::server::supervisor::Supervisor;
 use client::{ConnectionOptions, address};
-use connector::{Credentials, Target};
+use connector::{Credentials, MaintenanceAddress, MoveClients, Target};
 use driver::{Driver, LogSink, Mailboxes, SPARE_FILES};
 use forwarding::{FORWARDER, SENTINEL};
 use http_server::exporter::Program;
 use lifecycle::StandaloneProxy;
-use machine::{Address, Level, ListenOn};
+use machine::{Address, Level, ListenOn, Machine, Span};
 use proxy::pools::{NutcrackerConfig, Pool, PoolAddress};
 use proxy::{BackendConfig, DiscoveryConfig, Frontend, PrimaryDiscovery, RelaySetup, Seeds};
 use std::fmt::Display;
@@ -34,9 +36,13 @@ const SIGNALS: Address = Address(1);
 #[command(mut_arg("insecure", |arg| arg.hide(true)), mut_arg("sni", |arg| arg.hide(true)))]
 pub(crate) struct Options {
     /// Server pool configuration in twemproxy's nutcracker.yml format
-    #[arg(required_unless_present_any = ["cluster", "sentinel", "uri"])]
+    #[arg(required_unless_present_any = ["deployment", "cluster", "sentinel", "uri"])]
     #[arg(conflicts_with_all = ["port", "bind", "user", "pass", "uri", "askpass"])]
     file: Option<PathBuf>,
+    /// Proxy to the replica set or cluster with these `deployment-peers`: HOST[:PORT][,...]
+    #[arg(long, value_name = "PEERS", value_delimiter = ',', num_args = 1..)]
+    #[arg(conflicts_with_all = ["file", "cluster", "sentinel"])]
+    deployment: Vec<String>,
     /// Proxy to the cluster with these seed nodes: HOST:PORT[,HOST:PORT...]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', conflicts_with = "file")]
     cluster: Vec<String>,
@@ -59,6 +65,14 @@ pub(crate) struct Options {
     /// Number of threads that read from and write to clients
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=128))]
     io_threads: u8,
+    /// When stopping, tell the clients that ask for it to reconnect to this load balancer
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = maintenance_address)]
+    #[arg(conflicts_with = "sentinel")]
+    maintenance_address: Option<MaintenanceAddress>,
+    /// How long a stopping proxy waits for those clients
+    #[arg(long, value_name = "SECONDS", default_value_t = 6, requires = "maintenance_address")]
+    #[arg(value_parser = clap::value_parser!(u64).range(..=3600))]
+    drain_timeout: u64,
     /// HTTP port of /metrics, /healthz and /readyz
     #[arg(long, value_name = "PORT")]
     metrics_port: Option<u16>,
@@ -71,28 +85,46 @@ pub(crate) struct Options {
     listener: tls::ListenerOptions,
 }
 
+impl Options {
+    fn maintenance(&self) -> Option<MoveClients> {
+        let address = self.maintenance_address.clone()?;
+        Some(MoveClients { address, timeout: Span::secs(self.drain_timeout) })
+    }
+}
+
+fn maintenance_address(text: &str) -> Result<MaintenanceAddress, &'static str> {
+    MaintenanceAddress::parse(text).ok_or(MaintenanceAddress::SYNTAX)
+}
+
 /// Runs the proxy until shutdown. Returns whether it exited successfully.
 pub(crate) fn run(options: &Options) -> Result<bool, String> {
     let tls = ProxyTls::load(&options.listener, &options.connection.tls())?;
-    let post = Mailboxes::new();
-    if !options.sentinel.is_empty() {
-        let _metrics = start_metrics(options, post.clone(), FORWARDER)?;
-        return Ok(run_sentinel_proxy(options, tls, post)? == 0);
+    if !options.deployment.is_empty() {
+        deployment::run(options, tls)
+    } else if !options.sentinel.is_empty() {
+        run_sentinel_proxy(options, tls)
+    } else if let Some(file) = &options.file {
+        run_relay(options, pools(settings(file)?, &mut log())?, tls)
+    } else {
+        let (nodes, credentials) = (targets(&options.cluster, options)?, credentials(options)?);
+        run_relay(
+            options,
+            cluster(options, Seeds { nodes, credentials, is_deployment: false })?,
+            tls,
+        )
     }
+}
+
+fn run_relay(options: &Options, fronts: Vec<Frontend>, tls: ProxyTls) -> Result<bool, String> {
+    let post = Mailboxes::new();
     let _metrics = start_metrics(options, post.clone(), RELAY)?;
-    let io_threads = options.io_threads.into();
-    let Some(file) = &options.file else {
-        let fronts = vec![cluster(options)?];
-        let endpoints = ProxyEndpoints { fronts, statistics: None, file: None, tls, io_threads };
-        return serve(endpoints, options.clients, post, log(), || {});
-    };
-    let fronts = pools(settings(file)?, &mut log())?;
     let endpoints = ProxyEndpoints {
         fronts,
         statistics: None,
-        file: Some((file.clone(), log())),
+        file: options.file.clone().map(|file| (file, log())),
         tls,
-        io_threads,
+        io_threads: options.io_threads.into(),
+        maintenance: options.maintenance(),
     };
     serve(endpoints, options.clients, post, log(), || {})
 }
@@ -118,6 +150,7 @@ pub(crate) struct ProxyEndpoints {
     pub(crate) file: Option<(PathBuf, LogSink)>,
     pub(crate) tls: ProxyTls,
     pub(crate) io_threads: usize,
+    pub(crate) maintenance: Option<MoveClients>,
 }
 
 /// Serves up to `clients` clients until shutdown. Returns whether it exited successfully. Calls
@@ -142,8 +175,8 @@ pub(crate) fn serve(
         statistics: endpoints.statistics,
         host,
     };
-    let relay = StandaloneProxy::new(setup, tls.connects());
-    let supervisor = crate::server::supervisor::Supervisor::new("systemd");
+    let relay = StandaloneProxy::new(setup, tls.connects(), endpoints.maintenance);
+    let supervisor = Supervisor::new("systemd");
     let options = driver::Options {
         log,
         ready: Box::new(move || {
@@ -218,23 +251,8 @@ pub(crate) fn at_signal(
 }
 
 /// Forwards clients to the primary that the Sentinels report.
-fn run_sentinel_proxy(options: &Options, tls: ProxyTls, post: Mailboxes) -> Result<i32, String> {
-    let bind = options.bind.iter().map(|address| bound(address)).collect::<Result<_, _>>()?;
-    let setup = proxy::Setup {
-        moves_clients: false,
-        bind,
-        backlog: 511,
-        source: None,
-        clients: client_capacity(options.clients, options.io_threads)?,
-    };
-    forwarding::start(
-        setup,
-        options.io_threads.into(),
-        (post.clone(), driver::TlsContext::default()),
-        log(),
-    )
-    .map_err(|error| error.to_string())?;
-    let scout = PrimaryDiscovery::new(DiscoveryConfig {
+fn run_sentinel_proxy(options: &Options, tls: ProxyTls) -> Result<bool, String> {
+    let discovery = PrimaryDiscovery::new(DiscoveryConfig {
         sentinels: targets(&options.sentinel, options)?,
         credentials: credentials(options)?,
         tls: tls.connects(),
@@ -242,20 +260,46 @@ fn run_sentinel_proxy(options: &Options, tls: ProxyTls, post: Mailboxes) -> Resu
         port: options.port,
         forwarder: FORWARDER,
     });
-    let options = driver::Options {
+    run_forwarder(options, discovery, tls)
+}
+
+/// Runs a forwarder, and on this thread the machine that sends it its routes.
+fn run_forwarder(
+    options: &Options,
+    discovery: impl Machine + Send + 'static,
+    tls: ProxyTls,
+) -> Result<bool, String> {
+    let post = Mailboxes::new();
+    let _metrics = start_metrics(options, post.clone(), FORWARDER)?;
+    let setup = proxy::Setup {
+        moves_clients: options.sentinel.is_empty(),
+        bind: bind_addresses(options)?,
+        backlog: 511,
+        source: None,
+        clients: client_capacity(options.clients, options.io_threads)?,
+    };
+    let shared = (post.clone(), tls.context.clone());
+    forwarding::start(setup, options.io_threads.into(), shared, log())
+        .map_err(|error| error.to_string())?;
+    let status = Driver::new(discovery, discovery_options(&post, &tls)).and_then(|mut driver| {
+        reload_tls_on_sighup(tls)?;
+        driver.run()
+    });
+    Supervisor::new("systemd").stopping();
+    forwarding::close_clients(FORWARDER, &post);
+    status.map(|status| status == 0).map_err(|error| error.to_string())
+}
+
+fn discovery_options(post: &Mailboxes, tls: &ProxyTls) -> driver::Options {
+    driver::Options {
         log: log(),
+        ready: Box::new(|| Supervisor::new("systemd").ready()),
         signals: true,
         mailboxes: post.clone(),
         address: SENTINEL,
         tls: tls.context.clone(),
         ..driver::Options::default()
-    };
-    let status = Driver::new(scout, options).and_then(|mut driver| {
-        reload_tls_on_sighup(tls)?;
-        driver.run()
-    });
-    forwarding::close_clients(FORWARDER, &post);
-    status.map_err(|error| error.to_string())
+    }
 }
 
 fn log() -> LogSink {
@@ -275,16 +319,15 @@ fn client_capacity(clients: u32, io_threads: u8) -> Result<usize, String> {
     Ok((limit.min(wanted).saturating_sub(spare) / 2) as usize)
 }
 
-/// Builds the frontend for `--cluster`.
-fn cluster(options: &Options) -> Result<Frontend, String> {
-    let parse_address = |address: &String| {
-        let (ip, must) = bound(address)?;
-        Ok((ListenOn::Tcp(SocketAddr::new(ip, options.port)), must))
-    };
-    let seeds =
-        Seeds { nodes: targets(&options.cluster, options)?, credentials: credentials(options)? };
-    let listen = options.bind.iter().map(parse_address).collect::<Result<_, String>>()?;
-    Ok(Frontend::new(listen, 511, BackendConfig::Cluster(seeds)))
+/// Builds the only frontend of a cluster's proxy.
+fn cluster(options: &Options, seeds: Seeds) -> Result<Vec<Frontend>, String> {
+    let on = |(ip, must)| (ListenOn::Tcp(SocketAddr::new(ip, options.port)), must);
+    let listen = bind_addresses(options)?.into_iter().map(on).collect();
+    Ok(vec![Frontend::new(listen, 511, BackendConfig::Cluster(seeds))])
+}
+
+fn bind_addresses(options: &Options) -> Result<Vec<(IpAddr, bool)>, String> {
+    options.bind.iter().map(|address| bound(address)).collect()
 }
 
 /// Reads a nutcracker.yml file.

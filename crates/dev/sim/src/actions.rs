@@ -45,8 +45,11 @@ impl Process {
                 let loaded = Box::new(TlsLoaded::Ok(TlsInfo::default()));
                 self.deliver_after(1_000_000, Incoming::JobDone(ticket, loaded), core);
             }
-            // Unix sockets and pipes are not simulated.
-            Action::ConnectLocal { token, .. } | Action::ConnectInProcess { token, .. } => {
+            // Pipes and Unix sockets are not simulated.
+            Action::ConnectInProcess { token, address, .. } => {
+                self.connect(token, &[address], None, false, core);
+            }
+            Action::ConnectLocal { token, .. } => {
                 self.deliver_after(0, Incoming::ConnectFailed(token, NetError::NotFound), core);
             }
             Action::Resolve { token, host } => {
@@ -57,6 +60,13 @@ impl Process {
             Action::Close { conn, flush } => self.close(conn, flush, core),
             Action::Transfer { conn, to, listener } => {
                 let from = (self.id, self.incarnation, conn);
+                core.schedule(core.time, SimEvent::Transfer { from, to, listener });
+            }
+            Action::Return { conn, to, prefix } => {
+                let Some(end) = self.conn(conn).filter(|end| !end.closing) else { return };
+                end.rest.splice(..0, prefix);
+                end.paused = true;
+                let (from, listener) = ((self.id, self.incarnation, conn), Token::RETURNED);
                 core.schedule(core.time, SimEvent::Transfer { from, to, listener });
             }
             // A stream here has TLS from its beginning, or not at all.

@@ -202,7 +202,9 @@ fn transfer(
     let Some(conn) = conn.and_then(Option::take) else { return };
     sender.receive(Incoming::Closed(id, CloseReason::Local), core);
     let is_listening =
-        core.network.listeners.values().any(|listener| (listener.0, listener.2) == (to.0, token));
+        core.network.listeners.values().any(|listener| {
+            listener.0 == to.0 && (listener.2 == token || token == Token::RETURNED)
+        });
     let Some(state) = core.network.streams.get_mut(&conn.stream).filter(|_| is_listening) else {
         return core.close_end(conn.stream, conn.side);
     };
@@ -210,6 +212,9 @@ fn transfer(
     let recipient = &mut processes[to.0 as usize];
     let id = recipient.add_conn(conn.stream, conn.side);
     state.ends[conn.side].holder = Holder::Process(to.0, recipient.incarnation, id);
+    if let Some(end) = recipient.conn(id) {
+        (end.offer, end.rest) = (!conn.rest.is_empty(), conn.rest);
+    }
     recipient.receive(Incoming::Accepted(id, token, peer), core);
     recipient.ready(id, core);
 }

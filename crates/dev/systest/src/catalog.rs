@@ -2,9 +2,9 @@
 
 use crate::options::Options;
 use crate::soak::{
-    aof_kill, aof_load, aof_rewrite, applications, backups, chain, collections, deployments,
-    disk_faults, full_sync, layouts, lossless, many_clients, mixed, new_seeds, primary_restart,
-    proxy_load, sentinels, slow_backup, twemproxy, upgrade,
+    aof_kill, aof_load, aof_rewrite, applications, backups, chain, clients, collections,
+    deployments, disk_faults, full_sync, layouts, lossless, many_clients, mixed, new_seeds,
+    primary_restart, proxy_load, sentinels, slow_backup, twemproxy, upgrade,
 };
 use crate::tutorials;
 use anyhow::{Result, bail};
@@ -62,6 +62,8 @@ const LONG_RUNS: &[Row] = &[
         "downtime when a cluster loses primaries or a host"),
     ("failover/lossless", 50, lossless::downtime::run,
         "downtime of lossless shards with default timeouts (needs root, 45 min)"),
+    ("failover/clients", 20, clients::run,
+        "what client libraries and job queues see in failovers (needs root, 15 min)"),
     ("failover/sick-hosts", 1, deployments::sick_hosts::run,
         "pauses of writes while one host has a bad disk or link (needs root, 20 min)"),
     ("failover/saturation", 1, deployments::saturation::run,

@@ -6,6 +6,7 @@ pub(crate) mod aof_rewrite;
 pub(crate) mod applications;
 pub(crate) mod backups;
 pub(crate) mod chain;
+pub(crate) mod clients;
 pub(crate) mod collections;
 mod compare;
 pub(crate) mod deployments;

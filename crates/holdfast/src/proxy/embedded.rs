@@ -79,7 +79,7 @@ pub(crate) fn start(
         backlog: config.process.tcp_backlog,
         admission: config.admission.for_proxy(),
         filters_commands: false,
-        servers: BackendConfig::Cluster(Seeds { nodes: vec![node], credentials: None }),
+        servers: BackendConfig::Cluster(Seeds { nodes: vec![node], ..Seeds::default() }),
     };
     let relay = Relay::new(RelaySetup {
         frontends: vec![front],

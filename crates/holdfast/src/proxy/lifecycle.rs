@@ -1,5 +1,6 @@
 //! Startup and shutdown logging for a standalone proxy.
 
+use connector::MoveClients;
 use machine::{Action, Detail, Event, Instant, Level, ListenOn, Machine, Now, Out, Signal, Status};
 use proxy::{Relay, RelaySetup};
 
@@ -13,7 +14,11 @@ pub(super) struct StandaloneProxy {
 }
 
 impl StandaloneProxy {
-    pub(super) fn new(setup: RelaySetup, tls_to_servers: bool) -> Self {
+    pub(super) fn new(
+        setup: RelaySetup,
+        tls_to_servers: bool,
+        maintenance: Option<MoveClients>,
+    ) -> Self {
         let listen = setup.frontends.iter().flat_map(|front| &front.listen);
         let mut awaited: Vec<ListenOn> =
             listen.filter(|(_, must)| *must).map(|(on, _)| on.clone()).collect();
@@ -24,7 +29,9 @@ impl StandaloneProxy {
         let places = awaited.iter().map(name).collect::<Vec<_>>().join(", ");
         awaited.extend(setup.statistics.clone());
         StandaloneProxy {
-            relay: Relay::new(setup).with_tls_to_servers(tls_to_servers),
+            relay: Relay::new(setup)
+                .with_tls_to_servers(tls_to_servers)
+                .with_maintenance(maintenance),
             awaited,
             places,
         }

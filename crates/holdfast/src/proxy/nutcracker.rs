@@ -108,6 +108,7 @@ fn serve(arguments: &Arguments, log: &Log) -> Result<bool, String> {
         file: Some((file.to_path_buf(), log.sink())),
         tls: super::ProxyTls::default(),
         io_threads: 1,
+        maintenance: None,
     };
     // Removed only after the ports close, so that its removal means a new proxy can start.
     let pid_file = Arc::new(OnceLock::new());

@@ -82,9 +82,14 @@ impl ProxyTls {
         self.settings.as_ref().is_some_and(|settings| settings.connects)
     }
 
-    /// Makes a frontend's TCP listeners use TLS, if there is a certificate for them.
+    /// Whether there is a certificate for the clients.
+    pub(super) fn listens(&self) -> bool {
+        self.settings.as_ref().is_some_and(|settings| !settings.server.cert_file.is_empty())
+    }
+
+    /// Makes a frontend's TCP listeners use TLS, if they should.
     pub(super) fn secure(&self, front: &mut Frontend) {
-        if self.settings.as_ref().is_none_or(|settings| settings.server.cert_file.is_empty()) {
+        if !self.listens() {
             return;
         }
         for (on, _) in &mut front.listen {

@@ -48,7 +48,9 @@ impl DataFiles {
     pub(crate) fn hold(config: &mut Config, log: &mut LogSink) -> Result<DataFiles, String> {
         let mut data = DataFiles { dir: PathBuf::new(), held: Vec::new() };
         let Ok(dir) = std::env::current_dir() else { return Ok(data) };
-        let timeout = Duration::from_secs(config.process.shutdown_timeout) + SAVE;
+        let process = &config.process;
+        let drain = if process.maintenance_address.is_empty() { 0 } else { process.drain_timeout };
+        let timeout = Duration::from_secs(process.shutdown_timeout + drain) + SAVE;
         let began = Instant::now();
         let (mut logged, mut calm) = (false, began);
         let found = loop {

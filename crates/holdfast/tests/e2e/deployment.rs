@@ -5,9 +5,11 @@ mod declarations;
 mod exactly_once;
 mod identity;
 mod lost_majority;
+mod maintenance;
 mod mistakes;
 mod one_server;
 mod settings;
+mod standalone_proxy;
 
 use crate::support::cluster::{Up, stop_check};
 use anyhow::{Context, Result, ensure};

@@ -11,11 +11,15 @@ extern crate alloc;
 mod connect;
 mod drain;
 mod protocol;
+mod returned;
 mod route;
 
 pub use connect::{ConnectAttempt, Target};
-pub use drain::{DRAIN_TIME, is_blocking_pop};
+pub use drain::{
+    ClientsMoved, DRAIN_TIME, KeepClients, MaintenanceAddress, MoveClients, is_blocking_pop,
+};
 pub use protocol::{Credentials, LineTooLong, line};
+pub use returned::ReturnedClient;
 pub use route::{
     DeploymentMap, HoldRoute, ProxyTransport, ReplicaSetRoute, Route, RouteTls, ShardRoute, SlotMap,
 };

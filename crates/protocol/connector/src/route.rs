@@ -49,6 +49,13 @@ pub enum RouteTls {
     /// The same, and certificates name users. With these credentials, if any, the proxy may pass
     /// a client's names to the server.
     DecryptWithUsers(Option<Credentials>),
+    /// The two sides of a standalone proxy use it independently. Certificates name no users.
+    Separate {
+        /// Its clients use TLS.
+        listens: bool,
+        /// Its connections to the servers use TLS.
+        connects: bool,
+    },
 }
 
 /// How a node's own proxy uses TLS: a message to the proxy in the same process.

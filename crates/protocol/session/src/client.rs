@@ -199,7 +199,10 @@ pub(crate) fn client(
     reply: &mut Reply<'_>,
 ) -> Handled {
     match id {
-        CommandId::ClientId => reply.integer(session.id as i64),
+        CommandId::ClientId => {
+            session.modes.must_stay = true;
+            reply.integer(session.id as i64);
+        }
         CommandId::ClientGetname if session.label.name.is_empty() => reply.null(),
         CommandId::ClientGetname => reply.bulk(session.label.name.as_bytes()),
         CommandId::ClientSetname => {

@@ -1,10 +1,12 @@
 //! The replies that a server keeps for a proxy, which may have to ask for them after a failover.
 
 use wire::reply_scanner::ReplyScanner;
-use wire::resumable::MAX_IDLE_LOG_LEN;
+use wire::resumable::{MAX_IDLE_LOG_LEN, OMITTED_REPLY};
 
 /// The most bytes of replies in one log.
 pub const MAX_LOG_LEN: usize = 1 << 20;
+/// In a log that clients share, the longest reply of a request that has not written.
+const MAX_SHARED_READ_LEN: usize = 4 << 10;
 /// An empty log keeps a buffer of at most this size.
 const IDLE_CAPACITY: usize = 512;
 
@@ -101,8 +103,12 @@ pub struct ReplyRecorder {
     pub logs_reads: bool,
     /// The open transaction has a command whose reply must not be logged.
     pub omits_transaction: bool,
-    /// The number of the current request.
+    /// Several clients share the connection. One client's omitted reply must then not hide the
+    /// replies of the others, so [`OMITTED_REPLY`] takes its place.
+    is_shared: bool,
+    /// The number of the current request, and of the last one that was logged.
     current: u64,
+    logged: u64,
     /// The proxy has the replies up to this request.
     received: u64,
     /// The replies up to that of the last write, if that is yet to be replicated.
@@ -118,8 +124,14 @@ pub struct ReplyRecorder {
 
 impl ReplyRecorder {
     /// A recorder for the requests that follow the current one.
-    pub fn new(id: u64) -> Self {
-        ReplyRecorder { id, beginning: Some(Vec::new()), ..ReplyRecorder::default() }
+    pub fn new(id: u64, is_shared: bool) -> Self {
+        ReplyRecorder { id, is_shared, beginning: Some(Vec::new()), ..ReplyRecorder::default() }
+    }
+
+    /// The longest reply that it keeps.
+    #[inline]
+    pub fn max_reply_len(&self, has_written: bool) -> usize {
+        if self.is_shared && !has_written { MAX_SHARED_READ_LEN } else { MAX_LOG_LEN }
     }
 
     /// The next request has arrived.
@@ -158,6 +170,14 @@ impl ReplyRecorder {
     #[inline]
     fn log(&mut self, reply: Option<&[u8]>, has_written: bool) {
         let Some(after) = self.current.checked_sub(1) else { return };
+        let reply = if self.is_shared {
+            self.fill_gap(after);
+            reply
+                .filter(|reply| reply.len() <= self.max_reply_len(has_written))
+                .or(Some(OMITTED_REPLY))
+        } else {
+            reply
+        };
         // A request that precedes a write must not run again, so its reply goes with the write.
         if has_written && self.later.count > 0 {
             self.due.append(self.later.run());
@@ -168,6 +188,20 @@ impl ReplyRecorder {
         match reply {
             Some(bytes) => log.append(ReplyRun { after, count: 1, bytes }),
             None => log.skip_to(self.current),
+        }
+    }
+
+    /// Logs that the replies up to the one to `request` were omitted, unless the proxy has them.
+    #[inline]
+    fn fill_gap(&mut self, request: u64) {
+        let after = std::mem::replace(&mut self.logged, self.current).max(self.received);
+        let count = request.saturating_sub(after);
+        if count as usize > MAX_LOG_LEN / OMITTED_REPLY.len() {
+            self.later.skip_to(request);
+        } else {
+            for after in after..request {
+                self.later.append(ReplyRun { after, count: 1, bytes: OMITTED_REPLY });
+            }
         }
     }
 
@@ -198,7 +232,11 @@ mod tests {
     /// The log on a replica after steps like `w:1`, a write with the reply `:1`. `r` is a read,
     /// `-` is a read that is not logged, and `a2` acknowledges two replies.
     fn replicated(steps: &str) -> ReplyLog {
-        let (mut recorder, mut log) = (ReplyRecorder::new(1), ReplyLog::default());
+        replicated_by(ReplyRecorder::new(1, false), steps)
+    }
+
+    fn replicated_by(mut recorder: ReplyRecorder, steps: &str) -> ReplyLog {
+        let mut log = ReplyLog::default();
         for step in steps.split(' ') {
             let (kind, text) = step.split_at(1);
             if kind == "a" {
@@ -237,6 +275,21 @@ mod tests {
             let replies = log.run().following(received).map(|run| run.bytes.to_vec());
             let expected = expected.map(|text| text.replace(';', "\r\n").into_bytes());
             assert_eq!(replies, expected, "{steps} after {received}");
+        }
+    }
+
+    #[test]
+    fn a_shared_log_marks_each_omitted_reply_and_keeps_the_others() {
+        let large = format!("r+{} w:2", "x".repeat(MAX_SHARED_READ_LEN));
+        for (steps, received, expected) in [
+            ("w:1 - - w:4", 0, ":1;>0;>0;:4;"),
+            ("- - - a2 w:4", 2, ">0;:4;"),
+            ("w:1 w r:3 - w:5 -", 0, ":1;>0;:3;>0;:5;"),
+            (&large, 0, ">0;:2;"),
+        ] {
+            let log = replicated_by(ReplyRecorder::new(1, true), steps);
+            let replies = log.run().following(received).map(|run| run.bytes.to_vec());
+            assert_eq!(replies, Some(expected.replace(';', "\r\n").into()), "{steps:.20}");
         }
     }
 

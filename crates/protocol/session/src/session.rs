@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use wire::maintenance::Notifications;
 use wire::number;
 use wire::reply::Protocol;
 use wire::request::Decoder;
@@ -104,6 +105,8 @@ pub enum Awaited {
     Settings,
     /// This server has verified that its users are those of the deployment.
     Verification,
+    /// Never: its socket returns to the proxy once its replies are written.
+    Proxy,
 }
 
 /// The progress that replicas and the AOF must reach to cover a session's last write.
@@ -341,6 +344,10 @@ pub struct Modes {
     pub needs_in_sync: bool,
     /// It is the connection of a cluster's proxy, which reads push messages in RESP2 too.
     pub is_relayed: bool,
+    /// Its ID or its user is known only to this server, so no proxy can continue it elsewhere.
+    pub must_stay: bool,
+    /// CLIENT MAINT_NOTIFICATIONS.
+    pub notifications: Notifications,
     /// It is a Sentinel that expects this group ID.
     pub expected_group: Option<core::num::NonZeroU64>,
 }
@@ -395,6 +402,17 @@ impl Session {
     #[inline]
     pub fn recorder(&mut self) -> Option<&mut crate::ReplyRecorder> {
         self.resumable.as_mut()?.recorder.as_mut()
+    }
+
+    /// Applies a request if it is a valid CLIENT MAINT_NOTIFICATIONS, and returns whether it is.
+    /// The command is in no table, because only the clients of proxies have it.
+    pub fn set_notifications(&mut self, args: &[&[u8]]) -> bool {
+        let is_possible = self.protocol == Protocol::Resp3
+            && self.closed_gates & (gate::AUTH | gate::QUEUED) == 0
+            && self.modes.replies == Replies::All;
+        let Some(wanted) = Notifications::parse(args).filter(|_| is_possible) else { return false };
+        self.modes.notifications = wanted;
+        true
     }
 
     /// Whether its requests have to be [checked](User::check).

@@ -11,6 +11,7 @@ pub mod bus;
 pub mod command;
 mod error;
 pub mod glob;
+pub mod maintenance;
 pub mod number;
 pub mod proxied;
 pub mod reply;

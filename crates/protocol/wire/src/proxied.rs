@@ -1,6 +1,11 @@
 //! What the proxy ports of a deployment and its servers say to each other, in addition to the
 //! requests of clients. See docs/internals/proxy.md.
 
+use crate::reply::Reply;
+use crate::value::Value;
+use alloc::string::String;
+use alloc::vec::Vec;
+
 /// Precedes a cursor of SCAN that visits the slots in order, whichever nodes have them.
 pub const SLOT_CURSOR: &[u8] = b"slots:";
 
@@ -17,3 +22,78 @@ pub const UNVERIFIED_USERS: &str = "LOADING This server cannot verify that its u
 
 /// Part of the error for a CONFIG SET that a proxy port cannot apply to the whole deployment.
 pub const LOCAL_DIRECTIVE: &str = "this directive applies to one server";
+
+/// The reply to DEPLOYMENT ROUTE, from which a standalone proxy learns where to send its clients.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct RouteReply {
+    /// `deployment-name`.
+    pub name: String,
+    /// The ID of the deployment's generation. It is empty until the server has joined one.
+    pub id: String,
+    /// The deployment is a cluster, so the fields below do not apply.
+    pub is_cluster: bool,
+    /// The host and port of the primary, if the server knows that it is there.
+    pub primary: Option<(String, u16)>,
+    /// That primary's term.
+    pub term: u64,
+    /// All servers share their script cache.
+    pub shares_scripts: bool,
+    /// The host and port of each member that answers this server.
+    pub members: Vec<(String, u16)>,
+}
+
+impl RouteReply {
+    /// Writes it as an array. A later release may append elements.
+    pub fn write(&self, reply: &mut Reply<'_>) {
+        reply.array(7);
+        reply.bulk(self.name.as_bytes());
+        reply.bulk(self.id.as_bytes());
+        reply.integer(self.is_cluster.into());
+        write_addresses(self.primary.as_slice(), reply);
+        reply.integer(self.term as i64);
+        reply.integer(self.shares_scripts.into());
+        write_addresses(&self.members, reply);
+    }
+
+    /// Reads that array.
+    pub fn read(value: &Value) -> Option<Self> {
+        let [name, id, is_cluster, primary, term, shares_scripts, members, ..] = value.items()
+        else {
+            return None;
+        };
+        Some(RouteReply {
+            name: text(name)?,
+            id: text(id)?,
+            is_cluster: number(is_cluster)? != 0,
+            primary: read_addresses(primary)?.pop(),
+            term: number(term)?,
+            shares_scripts: number(shares_scripts)? != 0,
+            members: read_addresses(members)?,
+        })
+    }
+}
+
+fn write_addresses(addresses: &[(String, u16)], reply: &mut Reply<'_>) {
+    reply.array(addresses.len());
+    for (host, port) in addresses {
+        reply.array(2);
+        reply.bulk(host.as_bytes());
+        reply.integer((*port).into());
+    }
+}
+
+fn read_addresses(value: &Value) -> Option<Vec<(String, u16)>> {
+    let read = |address: &Value| match address.items() {
+        [host, port] => Some((text(host)?, u16::try_from(number(port)?).ok()?)),
+        _ => None,
+    };
+    value.items().iter().map(read).collect()
+}
+
+fn text(value: &Value) -> Option<String> {
+    String::from_utf8(value.as_bytes()?.to_vec()).ok()
+}
+
+fn number(value: &Value) -> Option<u64> {
+    if let Value::Integer(number) = value { u64::try_from(*number).ok() } else { None }
+}

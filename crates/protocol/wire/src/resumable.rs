@@ -21,6 +21,13 @@ pub const SHARED_CURSORS: &str = "shared-cursors";
 /// next request. An idle connection therefore keeps no more in the servers' memory.
 pub const MAX_IDLE_LOG_LEN: usize = 1 << 10;
 
+/// The error of a primary that has no log with the replies that a proxy asks for.
+pub const UNKNOWN_OUTCOME: &str = "ERR The outcome of these requests is unknown";
+
+/// In the log of a connection that clients share, this stands for a reply that was not kept. It is
+/// an empty push message, which no request gets.
+pub const OMITTED_REPLY: &[u8] = b">0\r\n";
+
 /// The first word of a [`Notice`].
 const NOTICE: &[u8] = b"holdfast:notice";
 

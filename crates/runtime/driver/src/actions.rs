@@ -53,6 +53,7 @@ impl<M: Machine> Executor<M> {
             Action::Resolve { token, host } => self.services.offload.resolve(token, host),
             Action::StartTls { conn } => self.start_tls(conn),
             Action::Transfer { conn, to, listener } => self.transfer(conn, to, listener),
+            Action::Return { conn, to, prefix } => self.return_conn(conn, to, prefix),
             Action::HalfClose { conn } => self.half_close(conn),
             Action::Close { conn, flush } => self.close(conn, flush),
             Action::PauseReads { conn } => self.pause_reads(conn),

@@ -3,6 +3,7 @@
 use crate::handshakes::Outcome;
 use crate::mailbox::StatusCallback;
 use crate::pipe::Pipe;
+use crate::stream::AnyStream;
 use machine::{
     Address, AnyMessage, ChildStatus, Detail, FileError, FileOutput, Peer, Ticket, Token,
 };
@@ -26,6 +27,8 @@ pub(crate) enum Notification {
     Handshake(Box<Outcome>),
     /// A connection that another driver has accepted for this listener.
     Transfer(Token, OwnedFd),
+    /// A connection that another driver has used, with its unconsumed input.
+    Returned(AnyStream, Vec<u8>),
     /// A connection from another driver.
     Pipe(Pipe, Peer),
 }

@@ -474,7 +474,7 @@ impl Protocol {
         };
         let event = event.or_else(|| self.elect(facts, now));
         let may_stand = self.is_vacant() || self.replacement.is_requested(now);
-        let is_quiet = is_linked && !(self.watches_lease && may_stand);
+        let is_quiet = is_linked && !(self.watches_lease && may_stand) && !self.seeks_primary(now);
         self.poll = if is_quiet { SLOW_POLL } else { FAST_POLL };
         self.update_presence(facts, now);
         self.update_contacts(now);

@@ -338,6 +338,10 @@ pub struct Process {
     pub on_sigterm: String,
     /// `shutdown-timeout`, in seconds; 0: replicas are not waited for.
     pub shutdown_timeout: u64,
+    /// `proxy-drain-timeout`, in seconds.
+    pub drain_timeout: u64,
+    /// `proxy-maintenance-address`.
+    pub maintenance_address: String,
     /// `daemonize`.
     pub daemonize: bool,
     /// `pidfile`.
@@ -575,6 +579,8 @@ impl Default for Process {
             on_sigint: String::from("default"),
             on_sigterm: String::from("default"),
             shutdown_timeout: 10,
+            drain_timeout: 6,
+            maintenance_address: String::new(),
             daemonize: false,
             pidfile: Vec::new(),
             crash_log: true,

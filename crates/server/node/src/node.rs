@@ -226,7 +226,7 @@ impl Node {
             snapshot: Snapshot::default(),
             files: Persistence::default(),
             file_ids,
-            shutdown: Shutdown::default(),
+            shutdown: Shutdown::new(setup.proxy),
             role: Role::default(),
             replica_links: ReplicaLinks::default(),
             primary_link: PrimaryLink::default(),
@@ -462,6 +462,7 @@ impl Node {
 
     fn drained(&mut self, conn: ConnId, now: Now, out: &mut Out) {
         self.replica_links.drained(conn, out);
+        self.proxy_route.drained(conn, out);
         self.migrations.drained(conn, &self.data.keyspace, now, out);
     }
 
@@ -714,6 +715,9 @@ impl Machine for Node {
             }
             // Other output that waited for buffer space resumes at the end of the iteration.
             Event::Drained { conn } => self.drained(conn, now, out),
+            Event::Message { message, .. } if message.is::<connector::ClientsMoved>() => {
+                self.shutdown.on_clients_moved(now.mono);
+            }
             Event::Message { message, .. } => self.on_control_message(message, now, out),
             // Both are sent only on request, and the node never requests them.
             Event::HalfClosed { .. } | Event::Program { .. } => {}

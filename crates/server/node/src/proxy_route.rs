@@ -1,9 +1,10 @@
 //! Where the `proxy-port` of a replica set's server leads, and the manual failover for which all
 //! proxy ports hold their requests.
 
-use connector::{DRAIN_TIME, HoldRoute, ReplicaSetRoute, Route, Target};
+use connector::{DRAIN_TIME, HoldRoute, ReplicaSetRoute, ReturnedClient, Route, Target};
 use lossless::Address;
-use machine::{Instant, Out, Span, Token};
+use machine::{Action, ConnId, Instant, Out, Span, Token};
+use std::collections::BTreeMap;
 
 /// How long a primary that is about to be replaced waits for the other members to learn of that.
 const NOTICE_TIMEOUT: Span = Span::millis(20);
@@ -22,6 +23,10 @@ pub(crate) struct ProxyRoute {
     /// The successor while this primary's own clients may pop no job, and when that ends.
     drain: Option<(Address, Instant)>,
     handover: Option<Handover>,
+    /// The request with which each client that the proxy has passed on has authenticated.
+    logins: BTreeMap<ConnId, Vec<u8>>,
+    /// The state of the clients that return to the proxy once their replies are written.
+    returning: BTreeMap<ConnId, Vec<u8>>,
 }
 
 /// Where clients are to go.
@@ -48,6 +53,8 @@ impl ProxyRoute {
             replica_set: None,
             drain: None,
             handover: None,
+            logins: BTreeMap::new(),
+            returning: BTreeMap::new(),
         }
     }
 
@@ -131,6 +138,36 @@ impl ProxyRoute {
                 out.send_message(forwarder, Box::new(HoldRoute(route.name)));
             }
         }
+    }
+}
+
+/// The clients that the proxy has passed to this server.
+impl ProxyRoute {
+    pub(crate) fn keep_login(&mut self, conn: ConnId, request: Vec<u8>) {
+        self.logins.insert(conn, request);
+    }
+
+    pub(crate) fn take_login(&mut self, conn: ConnId) -> Option<Vec<u8>> {
+        self.logins.remove(&conn)
+    }
+
+    pub(crate) fn begin_return(&mut self, conn: ConnId, client: &ReturnedClient, out: &mut Out) {
+        self.returning.insert(conn, client.encode());
+        out.act(Action::PauseReads { conn });
+        out.notify_when_drained(conn);
+    }
+
+    pub(crate) fn drained(&mut self, conn: ConnId, out: &mut Out) {
+        if out.queued(conn) > 0 && self.returning.contains_key(&conn) {
+            out.notify_when_drained(conn);
+        } else if let Some((prefix, to)) = self.returning.remove(&conn).zip(self.forwarder) {
+            out.act(Action::Return { conn, to, prefix });
+        }
+    }
+
+    pub(crate) fn forget(&mut self, conn: ConnId) {
+        self.logins.remove(&conn);
+        self.returning.remove(&conn);
     }
 }
 

@@ -21,6 +21,7 @@ mod script_host;
 mod transaction;
 
 pub(crate) use admit::LOADING;
+pub(crate) use deployment::credentials;
 pub(crate) use execute::{Call, CommandDispatch, RequestContext, specs};
 pub(crate) use parsed::ParsedInput;
 pub(crate) use resumable::retire;

@@ -1,12 +1,13 @@
 //! Shutdown state: wait for replicas to catch up, save, then exit.
 //!
 //! ```text
-//! running ─► writing the initial AOF ─► waiting for replicas ─► saving ─► exit
-//!    ▲                  │                        │                 │
-//!    └──────────────────┴─ SHUTDOWN ABORT, a failed save ──────────┘
+//! running ─► moving clients ─► writing the initial AOF ─► waiting for replicas ─► saving ─► exit
+//!    ▲             │                      │                        │                 │
+//!    └─────────────┴──────────────────────┴─ SHUTDOWN ABORT, a failed save ──────────┘
 //! ```
 
-use machine::{ConnId, Instant, Out, Signal};
+use connector::{KeepClients, MoveClients};
+use machine::{Address, ConnId, Instant, Out, Signal};
 use session::{Awaited, Sessions};
 
 /// The reply to SHUTDOWN when it fails or is aborted.
@@ -25,6 +26,8 @@ pub(crate) struct ShutdownOptions {
     pub(crate) safe: bool,
     /// First have a replica take over.
     pub(crate) failover: bool,
+    /// The proxy's clients have had their time to move.
+    pub(crate) has_moved_clients: bool,
 }
 
 impl ShutdownOptions {
@@ -56,6 +59,8 @@ impl ShutdownOptions {
 /// The progress of a shutdown, and the clients waiting for it.
 #[derive(Default)]
 pub(crate) struct Shutdown {
+    /// The machine that serves `proxy-port`.
+    proxy: Option<Address>,
     stage: Stage,
     /// A signal received while cron was suspended.
     signal: Option<Signal>,
@@ -70,6 +75,8 @@ pub(crate) struct Shutdown {
 enum Stage {
     #[default]
     Running,
+    /// Waiting until the deadline for the proxy's clients to move elsewhere.
+    Moving(ShutdownOptions, Instant),
     /// The shutdown goes on once the first base of the AOF and the configuration file are complete.
     Rewriting(ShutdownOptions),
     /// Waiting until the deadline for a replica to take over, if the options ask for that, or else
@@ -80,6 +87,44 @@ enum Stage {
 }
 
 impl Shutdown {
+    pub(crate) fn new(proxy: Option<Address>) -> Self {
+        Shutdown { proxy, ..Shutdown::default() }
+    }
+
+    /// Has the proxy send maintenance notifications. Returns whether there is a proxy.
+    pub(crate) fn move_clients(
+        &mut self,
+        exit: ShutdownOptions,
+        request: MoveClients,
+        now: Instant,
+        out: &mut Out,
+    ) -> bool {
+        let Some(proxy) = self.proxy else { return false };
+        let exit = ShutdownOptions { has_moved_clients: true, ..exit };
+        self.stage = Stage::Moving(exit, now + request.timeout);
+        out.send_message(proxy, Box::new(request));
+        true
+    }
+
+    /// Keeps the proxy from sending further notifications.
+    pub(crate) fn cancel_move(&self, out: &mut Out) {
+        if let Some(proxy) = self.proxy.filter(|_| self.moving().is_some()) {
+            out.send_message(proxy, Box::new(KeepClients));
+        }
+    }
+
+    pub(crate) fn on_clients_moved(&mut self, now: Instant) {
+        if let Stage::Moving(_, until) = &mut self.stage {
+            *until = now;
+        }
+    }
+
+    /// The options of a shutdown that waits for those clients.
+    pub(crate) fn moving(&self) -> Option<ShutdownOptions> {
+        let Stage::Moving(exit, _) = self.stage else { return None };
+        Some(exit)
+    }
+
     /// The number of clients that wait in SHUTDOWN.
     pub(crate) fn waiting(&self) -> usize {
         self.waiting.len()
@@ -111,10 +156,10 @@ impl Shutdown {
         self.stage = Stage::Waiting(exit, until);
     }
 
-    /// Returns the deadline for replicas to catch up, if the shutdown is waiting for them.
+    /// Returns until when the shutdown waits for replicas or clients, if it does.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         match self.stage {
-            Stage::Waiting(_, until) => Some(until),
+            Stage::Moving(_, until) | Stage::Waiting(_, until) => Some(until),
             _ => None,
         }
     }

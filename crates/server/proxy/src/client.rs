@@ -13,6 +13,9 @@ pub(crate) struct Client {
     pub(crate) route: String,
     /// For a remote client: the address of this host that it connected to.
     pub(crate) entry: Option<IpAddr>,
+    /// The port that it has connected to.
+    pub(crate) port: u16,
+    pub(crate) connected_at: Instant,
     pub(crate) state: ClientState,
     pub(crate) transport: Transport,
     pub(crate) greeting: Greeting,
@@ -21,6 +24,8 @@ pub(crate) struct Client {
     /// Its next request waits until the primary, or the replica, has answered the earlier ones.
     pub(crate) awaits_primary: bool,
     pub(crate) awaits_replica: bool,
+    /// When it was last told to move.
+    pub(crate) notified_at: Option<Instant>,
 }
 
 impl Client {

@@ -3,10 +3,12 @@
 //! A client can be moved while no request is unanswered, and all of its state on the server comes
 //! from commands that can be repeated, such as AUTH and SELECT.
 
+use crate::maintenance::is_redis_py;
 use crate::reads::is_replica_read;
 use connector::is_blocking_pop;
 use std::collections::VecDeque;
 use wire::command::{self, Command, CommandId, Group, flag};
+use wire::maintenance::Notifications;
 use wire::reply_scanner::StreamScanner;
 use wire::resumable::Notice;
 
@@ -14,6 +16,11 @@ use wire::resumable::Notice;
 const MAX_SETUP: usize = 8 << 10;
 /// The most unanswered requests that may change the state.
 const MAX_CHANGES: usize = 16_384;
+
+/// What precedes the keys in an invalidation of client-side caching.
+pub(crate) const INVALIDATION: &[u8] = b">2\r\n$10\r\ninvalidate\r\n";
+/// The invalidation of all keys.
+pub(crate) const INVALIDATE_ALL: &[u8] = b">2\r\n$10\r\ninvalidate\r\n_\r\n";
 
 /// What a request does to the state, unless it fails.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -65,6 +72,8 @@ pub(crate) struct ClientState {
     /// The servers share their script cache, so SCRIPT LOAD need not be repeated.
     shares_scripts: bool,
     is_watching: bool,
+    /// It has sent CLIENT TRACKING, so invalidations arrive between its replies.
+    is_tracking: bool,
     has_moved: bool,
     must_stay: bool,
     /// The client can never be moved, so nothing is followed any more.
@@ -88,7 +97,9 @@ impl ClientState {
 
     /// Whether another server could run the client's next request, given its [`Self::setup`].
     pub(crate) fn may_read_elsewhere(&self) -> bool {
-        !self.is_pinned && !self.in_transaction && !self.is_watching && self.requests.is_idle()
+        let is_bound =
+            self.is_pinned || self.in_transaction || self.is_watching || self.is_tracking;
+        !is_bound && self.requests.is_idle()
     }
 
     /// Whether the server is known to have unanswered requests.
@@ -137,6 +148,47 @@ impl ClientState {
 
     pub(crate) fn set_shares_scripts(&mut self, shares_scripts: bool) {
         self.shares_scripts = shares_scripts;
+    }
+}
+
+/// Push messages.
+impl ClientState {
+    pub(crate) fn is_tracking(&self) -> bool {
+        self.is_tracking
+    }
+
+    /// Whether a reply is an invalidation, which answers no request.
+    #[inline]
+    pub(crate) fn is_invalidation(&self, reply: &[u8]) -> bool {
+        self.is_tracking && reply.starts_with(INVALIDATION)
+    }
+
+    /// The maintenance notifications that the client has asked for, and can get.
+    pub(crate) fn notifications(&self) -> Notifications {
+        let last = self.setup_of(CommandId::Client).find_map(|words| Notifications::parse(&words));
+        last.filter(|_| self.is_resp3()).unwrap_or_default()
+    }
+
+    /// Whether one would arrive between two replies, and not in a transaction.
+    pub(crate) fn may_be_notified(&self) -> bool {
+        self.replies.is_idle()
+            && self.changes.is_empty()
+            && !self.in_transaction
+            && !self.is_watching
+    }
+
+    pub(crate) fn is_redis_py(&self) -> bool {
+        self.setup_of(CommandId::ClientSetinfo).flatten().any(is_redis_py)
+    }
+
+    fn is_resp3(&self) -> bool {
+        self.setup_of(CommandId::Hello).find_map(|words| words.get(1).copied()) == Some(b"3")
+    }
+
+    /// The words of each use of a command that is repeated, the latest first.
+    fn setup_of(&self, id: CommandId) -> impl Iterator<Item = Vec<&[u8]>> {
+        let uses = self.setup.iter().rev().filter(move |(own, _)| *own == id);
+        uses.map(|(_, request)| words(request).collect())
     }
 }
 
@@ -304,6 +356,11 @@ impl ClientState {
     pub(crate) fn on_reply_part(&mut self, bytes: &[u8]) -> Result<usize, Disconnect> {
         if self.replies.is_idle() {
             self.has_failed = is_error(bytes);
+            // Only a whole message shows whether it is an invalidation.
+            if self.is_tracking && bytes[0] == b'>' {
+                self.pin();
+                return if self.is_repeating() { Err(Disconnect) } else { Ok(bytes.len()) };
+            }
         }
         match self.replies.advance(bytes) {
             Ok(Some(len)) => return self.on_reply_end().map(|()| len),
@@ -317,7 +374,7 @@ impl ClientState {
     #[inline]
     pub(crate) fn on_whole_reply(&mut self, reply: &[u8]) -> Result<(), Disconnect> {
         self.has_failed = is_error(reply);
-        self.on_reply_end()
+        if self.is_invalidation(reply) { Ok(()) } else { self.on_reply_end() }
     }
 
     #[inline]
@@ -368,9 +425,14 @@ impl ClientState {
             self.setup
                 .retain(|(other, _)| !matches!(other, CommandId::Readonly | CommandId::Readwrite));
         }
+        // The ID of the connection that gets redirected invalidations is valid on one server.
+        let redirects = id == CommandId::ClientTracking
+            && words(&request).any(|word| word.eq_ignore_ascii_case(b"redirect"));
+        self.is_tracking |= id == CommandId::ClientTracking;
         self.setup_version += 1;
         self.setup.push((id, request));
-        if self.setup.iter().map(|(_, request)| request.len()).sum::<usize>() > MAX_SETUP {
+        let len: usize = self.setup.iter().map(|(_, request)| request.len()).sum();
+        if len > MAX_SETUP || redirects || self.is_tracking && !self.is_resp3() {
             self.pin();
         }
     }
@@ -409,12 +471,12 @@ pub(crate) fn pins(command: &Command) -> bool {
 
 fn change_of(command: &Command, request: &[u8]) -> Option<Change> {
     use CommandId::*;
+    let setup = || Change::Setup(command.id, request.iter().take(MAX_SETUP + 1).copied().collect());
     Some(match command.id {
         Auth | Hello | Select | ClientSetname | ClientSetinfo | ClientCapa | ClientNoEvict
         | ClientNoTouch | Readonly | Readwrite | ScriptLoad | HimportPrepare | HimportDiscard
-        | HimportDiscardall => {
-            Change::Setup(command.id, request.iter().take(MAX_SETUP + 1).copied().collect())
-        }
+        | HimportDiscardall | ClientTracking => setup(),
+        Client if Notifications::parse(&Vec::from_iter(words(request))).is_some() => setup(),
         Multi => Change::Multi,
         Exec => Change::Exec,
         Discard => Change::Discard,
@@ -472,7 +534,9 @@ mod tests {
             ("MULTI=+OK;, SELECT 1=+QUEUED;, EXEC=*1;+OK;", false),
             ("SUBSCRIBE c=*3;$9;subscribe;$1;c;:1;", false),
             ("CLIENT TRACKING ON=+OK;", false),
+            ("HELLO 3=%0;, CLIENT TRACKING ON=+OK;", false),
             ("CLIENT MAINT_NOTIFICATIONS ON=-ERR;", true),
+            ("HELLO 3=%0;, CLIENT MAINT_NOTIFICATIONS ON=+OK;", true),
             ("CLIENT REPLY SKIP=-ERR;", false),
             ("RENAMED 1=+OK;", false),
             ("holdfast:notice 1, GET=-ERR;", false),

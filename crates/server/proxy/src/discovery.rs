@@ -75,7 +75,7 @@ impl PrimaryDiscovery {
     pub fn new(quest: DiscoveryConfig) -> Self {
         let words = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", &quest.master];
         let poll = |target: &Target| Sentinel {
-            poller: Poller::new(target.clone(), &quest, &words),
+            poller: Poller::new(target.clone(), quest.credentials.as_ref(), quest.tls, &words),
             logged: String::new(),
         };
         let sentinels = quest.sentinels.iter().map(poll).collect();
@@ -121,7 +121,8 @@ impl PrimaryDiscovery {
         let current = wanted.iter().filter(|target| Some(*target) == self.current.as_ref());
         for target in current.chain(wanted) {
             if self.candidates.iter().all(|server| server.target != *target) {
-                self.candidates.push(Poller::new(target.clone(), &self.config, &["ROLE"]));
+                let (credentials, tls) = (self.config.credentials.as_ref(), self.config.tls);
+                self.candidates.push(Poller::new(target.clone(), credentials, tls, &["ROLE"]));
             }
         }
     }
@@ -157,6 +158,7 @@ impl Machine for PrimaryDiscovery {
             return self.choose(out);
         }
         match event {
+            Event::Started => out.act(Action::Ready),
             Event::Wake => {
                 let mut tokens = self.tokens;
                 self.pollers().for_each(|poller| poller.wake(&mut tokens, now.mono, out));

@@ -1,27 +1,33 @@
 //! The TCP forwarder: connects each client to the current primary and copies bytes both ways.
 //!
 //! When the primary changes, its clients are disconnected. If the change was announced, their
-//! requests wait instead, and those that [can be moved](ClientState) continue on the new primary.
+//! requests wait instead, and those that can be moved continue on the new primary.
 //! The clients of a replica set are [resumed](Resumption) after any loss of their server.
-//! A primary in the same process gets the sockets of new clients, so that nothing is copied.
+//! A primary in the same process gets the sockets of new clients, so that nothing is copied. It
+//! returns them in a manual failover.
 
+mod accept;
 mod replica_reads;
+mod shutdown;
 mod traffic;
 
 use crate::client::Client;
-use crate::client_state::ClientState;
-use crate::greeting::{Greeting, Purpose, Transport};
+use crate::client_state::INVALIDATE_ALL;
+use crate::greeting::{Greeting, Purpose};
+use crate::maintenance::Maintenance;
+use crate::outcomes::Outcomes;
 use crate::pairs::{End, Pairs};
 use crate::ports::Ports;
 use crate::readers::{Failure, Readers};
 use crate::resumption::{Budget, Resumption};
-use connector::{ConnectAttempt, DRAIN_TIME, HoldRoute, ReplicaSetRoute, Route, RouteTls, Target};
+use connector::{
+    ConnectAttempt, HoldRoute, KeepClients, MoveClients, ReplicaSetRoute, Route, RouteTls, Target,
+};
 use core::net::IpAddr;
 use machine::{
     Action, Address, ConnId, Detail, Event, Instant, Level, Machine, Now, Out, Peer, Span, Status,
     Token,
 };
-use session::admission::TOO_MANY_CLIENTS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Configuration of a [`Forwarder`].
@@ -39,9 +45,9 @@ pub struct Setup {
 }
 
 /// Tells a proxy that its process is about to exit. It ends its clients' blocking pops, and serves
-/// the other requests for [`DRAIN_TIME`] if there were any. It then closes its ports, and each
-/// client once that has its replies: a reply that is cut off may be the only copy of a popped
-/// element.
+/// the other requests for [`connector::DRAIN_TIME`] if there were any. It then closes its ports,
+/// and each client once that has its replies: a reply that is cut off may be the only copy of a
+/// popped element.
 pub struct CloseClients;
 
 /// How long an exit waits for those replies.
@@ -55,8 +61,16 @@ struct WaitingClient {
     reach: Option<ConnectAttempt>,
     /// The server's name has turned out to be a loopback address.
     over_loopback: bool,
+    origin: Origin,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
     /// Nothing has been read from it.
-    is_new: bool,
+    New,
+    /// The primary has returned it, and its state has yet to be read.
+    Returned,
+    Known,
 }
 
 /// State machine that forwards each client connection to the target of its port's route.
@@ -83,6 +97,8 @@ pub struct Forwarder {
     count: u64,
     /// The memory for the requests that may have to be sent again.
     budget: Budget,
+    outcomes: Outcomes,
+    maintenance: Option<Maintenance>,
     /// When the clients are closed before an exit. Until then, none may pop a job.
     drain_end: Option<Instant>,
     /// It is closing them, so none is resumed.
@@ -118,7 +134,7 @@ impl WaitingClient {
             next: since,
             reach: None,
             over_loopback: false,
-            is_new: false,
+            origin: Origin::Known,
         }
     }
 }
@@ -159,6 +175,8 @@ impl Forwarder {
             attempts: BTreeMap::new(),
             count: 0,
             budget: Budget::default(),
+            outcomes: Outcomes::default(),
+            maintenance: None,
             drain_end: None,
             is_exiting: false,
         }
@@ -183,53 +201,6 @@ impl Forwarder {
         }
     }
 
-    /// Disconnects the clients that wait for a job, each with the job if one has been popped.
-    fn begin_drain(&mut self, now: Instant, out: &mut Out) {
-        let mut has_workers = self.waiting.values().any(|own| own.client.state.is_worker());
-        let waiting = self.waiting.iter().filter(|(_, own)| own.client.state.awaits_pop());
-        for conn in waiting.map(|(conn, _)| *conn).collect::<Vec<ConnId>>() {
-            self.closed(conn, now, out);
-            out.close(conn);
-        }
-        for route in self.ports.open_routes().cloned().collect::<Vec<Route>>() {
-            for conn in self.pairs.of(&route.name) {
-                let Some(Client { state, .. }) = self.pairs.client_mut(conn) else { continue };
-                has_workers |= state.is_worker();
-                if state.awaits_pop() {
-                    self.finished(conn, now, out);
-                }
-            }
-        }
-        if has_workers {
-            self.drain_end = Some(now + DRAIN_TIME);
-        } else {
-            self.close_clients(now, out);
-        }
-    }
-
-    fn close_clients(&mut self, now: Instant, out: &mut Out) {
-        self.holds.clear();
-        self.is_exiting = true;
-        for conn in self.waiting.keys().copied().collect::<Vec<ConnId>>() {
-            self.closed(conn, now, out);
-            out.close(conn);
-        }
-        for route in self.ports.open_routes().cloned().collect::<Vec<Route>>() {
-            for conn in self.pairs.of(&route.name) {
-                self.leave_replica(conn, Failure::None, now, out);
-                if self.pairs.client_mut(conn).is_some_and(|client| client.state.can_move()) {
-                    if let Some(server) = self.pairs.other(conn) {
-                        out.close(server);
-                    }
-                    self.detach(conn, now, out);
-                } else {
-                    self.finished(conn, now, out);
-                }
-            }
-            self.ports.drop_listeners(&route.name, out);
-        }
-    }
-
     /// Ends the pair of this end, whose other end is gone. A client waits for the next server if it
     /// can continue there.
     fn detach(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
@@ -245,57 +216,17 @@ impl Forwarder {
                 None => is_planned.then_some(now),
             };
             if let Some(since) = since {
+                // Its keys may change before the next server tracks them.
+                out.queue(conn, if client.state.is_tracking() { INVALIDATE_ALL } else { &[] });
                 self.waiting.insert(conn, WaitingClient::new(client, since));
                 // A server that closes each connection at once is asked less and less often.
                 let delay = Span(now.since(since).0 / 4).min(Span(RETRY_DELAY.0 * 4));
                 return self.reschedule(conn, now + delay);
             }
+            self.outcomes.unknown += u64::from(client.state.awaits_replies());
         }
         self.closing.extend(is_client.then_some(conn));
         out.close_after_flush(conn);
-    }
-
-    fn wait(&mut self, conn: ConnId, waiting: WaitingClient, out: &mut Out) {
-        let now = waiting.since;
-        self.waiting.insert(conn, waiting);
-        self.connect(conn, now, out);
-    }
-
-    fn accepted(
-        &mut self,
-        conn: ConnId,
-        peer: &Peer,
-        listener: Token,
-        now: Instant,
-        out: &mut Out,
-    ) {
-        let port = if let Peer::Tcp { local, .. } = peer { local.port() } else { 0 };
-        let is_decrypted = listener == Token::STARTED_TLS;
-        let name = if is_decrypted { self.ports.name_at(port) } else { self.ports.name(listener) };
-        let Some(route) = name.map(String::from) else { return out.close(conn) };
-        if self.pairs.count() + self.waiting.len() >= self.max_clients {
-            out.queue(conn, format!("-{TOO_MANY_CLIENTS}\r\n").as_bytes());
-            return out.close_after_flush(conn);
-        }
-        let entry = match peer {
-            Peer::Tcp { local, .. } if !session::is_local(peer) => Some(local.ip().to_canonical()),
-            _ => None,
-        };
-        let mut client = Client {
-            route,
-            entry,
-            state: ClientState::new(!self.moves_clients),
-            ..Client::default()
-        };
-        if is_decrypted {
-            client.transport = Transport::Decrypted(out.take_client_certificate());
-        }
-        if self.replica_set.as_ref().is_some_and(|route| port != 0 && route.read_port == port) {
-            client.state.prefer_replica();
-        }
-        let waiting = WaitingClient::new(Box::new(client), now);
-        out.act(Action::PauseReads { conn });
-        self.wait(conn, WaitingClient { is_new: !is_decrypted, ..waiting }, out);
     }
 
     /// Reschedules a waiting client.
@@ -316,7 +247,9 @@ impl Forwarder {
 
     /// Starts connecting to the client's server, replacing any attempt in progress.
     fn connect(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
-        let Some(waiting) = self.waiting.get_mut(&conn) else { return };
+        let decrypts = self.decrypts();
+        let waiting = self.waiting.get_mut(&conn).filter(|own| own.origin != Origin::Returned);
+        let Some(waiting) = waiting else { return };
         if let Some(old) = waiting.reach.take() {
             self.attempts.remove(&old.token());
         }
@@ -326,6 +259,7 @@ impl Forwarder {
         let Some(Route { target, listener, .. }) = route else {
             let text =
                 format!("-MASTERDOWN The primary of '{}' is not there\r\n", waiting.client.route);
+            self.outcomes.unknown += u64::from(waiting.client.state.awaits_replies());
             self.forget(conn);
             // An error would tell the client that its request has not run.
             out.queue(conn, if is_interrupted { &[] } else { text.as_bytes() });
@@ -337,13 +271,11 @@ impl Forwarder {
         if target.port == 0 {
             return self.reschedule(conn, late);
         }
-        if let Some(listener) = listener.filter(|_| waiting.is_new) {
+        if let Some(listener) = listener.filter(|_| waiting.origin == Origin::New) {
             self.forget(conn);
             return out.act(Action::Transfer { conn, to: self.owner, listener });
         }
-        let tls = self.replica_set.as_ref().map(|route| &route.tls);
-        if waiting.is_new && matches!(tls, Some(RouteTls::Decrypt | RouteTls::DecryptWithUsers(_)))
-        {
+        if waiting.origin == Origin::New && decrypts {
             self.forget(conn);
             return out.act(Action::StartTls { conn });
         }
@@ -403,7 +335,8 @@ impl Forwarder {
     /// Sends a client's new server what has to precede its requests.
     fn greet(&self, client: &mut Client, server: ConnId, out: &mut Out) {
         if let Some(route) = &self.replica_set {
-            let is_readable = client.uses_tls() || route.tls == RouteTls::Off;
+            let is_readable =
+                client.uses_tls() || matches!(route.tls, RouteTls::Off | RouteTls::Separate { .. });
             let is_new = client.state.sent() == 0 && client.resumption.is_none();
             if is_readable && is_new && !client.state.is_pinned() {
                 client.resumption = Some(Resumption::new(self.budget.clone()));
@@ -470,6 +403,7 @@ impl Forwarder {
     }
 
     fn wake(&mut self, now: Instant, out: &mut Out) {
+        self.advance_maintenance(now, out);
         if self.drain_end.take_if(|end| *end <= now).is_some() {
             self.close_clients(now, out);
         }
@@ -521,6 +455,10 @@ impl Machine for Forwarder {
                     self.replica_set = Some(route.clone());
                 } else if message.is::<CloseClients>() {
                     self.begin_drain(mono, out);
+                } else if message.is::<KeepClients>() {
+                    self.maintenance = None;
+                } else if let Some(request) = message.downcast_ref::<MoveClients>() {
+                    self.maintenance = Some(Maintenance::begin(request.clone(), Some(from), now));
                 } else if let Ok(route) = message.downcast::<Route>() {
                     self.owner = from;
                     self.change(*route, mono, out);
@@ -539,11 +477,14 @@ impl Machine for Forwarder {
     fn status(&mut self, _: Now, _: Detail, _: &mut Out) -> Status {
         let is_closed = self.ports.open_routes().next().is_none();
         let not_ready = is_closed.then_some("no primary known, or port in use");
-        let not_ready = not_ready.or(self.drain_end.map(|_| "shutting down"));
+        let is_stopping = self.drain_end.is_some() || self.maintenance.is_some();
+        let not_ready = not_ready.or(is_stopping.then_some("shutting down"));
         let mut status = Status { not_ready, ..Status::default() };
         status.field("proxy_clients", self.pairs.count() + self.waiting.len() + self.closing.len());
         status.field("proxy_waiting_clients", self.waiting.len());
-        for Route { name, target: Target { host, port }, .. } in self.ports.open_routes() {
+        self.outcomes.report(&mut status);
+        let routes = self.ports.open_routes().filter(|route| route.target.port != 0);
+        for Route { name, target: Target { host, port }, .. } in routes {
             status.field("route", name);
             status.field("route_address", format_args!("{host}:{port}"));
         }
@@ -552,7 +493,9 @@ impl Machine for Forwarder {
 
     fn deadline(&self) -> Option<Instant> {
         let next = self.due.first().map(|(next, _)| *next);
-        let timers = [next, self.ports.again(), self.readers.deadline(), self.drain_end];
+        let maintenance = self.maintenance.as_ref().map(Maintenance::deadline);
+        let timers =
+            [next, self.ports.again(), self.readers.deadline(), self.drain_end, maintenance];
         timers.into_iter().flatten().chain(self.holds.values().copied()).min()
     }
 }

@@ -14,7 +14,7 @@ const MAX_LINE: usize = 4096;
 pub(crate) enum Transport {
     #[default]
     Plain,
-    /// With a TLS session that ends at this proxy.
+    /// The proxy has a TLS session of its own with the server. This is the client's certificate.
     Decrypted(Option<ClientCertificate>),
 }
 
@@ -67,7 +67,7 @@ impl Greeting {
             Purpose::Resuming(previous) => words.extend([resumable::OPTION.as_bytes(), previous]),
         }
         let left = match (transport, tls) {
-            (Transport::Plain, RouteTls::Off) => {
+            (Transport::Plain, RouteTls::Off | RouteTls::Separate { .. }) => {
                 encode(&words, into);
                 return Greeting { left: 1, ..Greeting::default() };
             }

@@ -2,19 +2,24 @@
 //!
 //! A [`Forwarder`] is a TCP proxy: it forwards each connection to the current target of its port.
 //! It receives the targets as [`Route`](connector::Route) messages from a Sentinel in the same
-//! process, or from a [`PrimaryDiscovery`] that polls Sentinels. For a replica set, it continues
-//! its clients on the next primary, and each of their requests runs exactly once.
+//! process, from a [`PrimaryDiscovery`] that polls Sentinels, or from a [`DeploymentDiscovery`].
 //!
 //! A [`Relay`] is a request-level proxy: it routes each request by key to a server of a cluster or
 //! a twemproxy pool, over connections that clients share. Replies keep the order of the requests.
+//!
+//! In a deployment, both continue their clients on the next primary, and each request runs exactly
+//! once.
 #![forbid(unsafe_code)]
 
 mod client;
 mod client_state;
+mod deployment_discovery;
 mod discovery;
 mod forwarder;
 mod greeting;
+mod maintenance;
 mod migration_markers;
+mod outcomes;
 mod pairs;
 mod poller;
 pub mod pools;
@@ -24,6 +29,7 @@ mod reads;
 mod relay;
 mod resumption;
 
+pub use deployment_discovery::{DeploymentConfig, DeploymentDiscovery, Topology};
 pub use discovery::{DiscoveryConfig, PrimaryDiscovery};
 pub use forwarder::{CLOSE_TIMEOUT, CloseClients, Forwarder, Setup};
 pub use migration_markers::MigrationMarkers;

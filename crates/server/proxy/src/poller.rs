@@ -1,7 +1,6 @@
 //! Polls one server with one request and keeps the last reply.
 
-use crate::DiscoveryConfig;
-use connector::{ConnectAttempt, Target, line};
+use connector::{ConnectAttempt, Credentials, Target, line};
 use machine::{ConnId, Event, Instant, Out, Span, Token};
 use wire::value::{Value, decode};
 
@@ -33,21 +32,18 @@ enum Link {
 }
 
 impl Poller {
-    pub(crate) fn new(target: Target, config: &DiscoveryConfig, words: &[&str]) -> Self {
+    pub(crate) fn new(
+        target: Target,
+        credentials: Option<&Credentials>,
+        tls: bool,
+        words: &[&str],
+    ) -> Self {
         let (mut greeting, mut request) = (Vec::new(), Vec::new());
-        if let Some(credentials) = &config.credentials {
+        if let Some(credentials) = credentials {
             credentials.encode(&mut greeting);
         }
         wire::request::encode(words, &mut request);
-        Poller {
-            target,
-            outcome: None,
-            next: Instant(0),
-            greeting,
-            request,
-            tls: config.tls,
-            link: Link::None,
-        }
+        Poller { target, outcome: None, next: Instant(0), greeting, request, tls, link: Link::None }
     }
 
     /// Takes the next step if it is due. `tokens` counts the attempts of all pollers.

@@ -22,6 +22,7 @@ mod shutdown;
 mod statistics;
 mod trackers;
 
+use crate::outcomes::Outcomes;
 use backends::Backends;
 use clients::Clients;
 use commands::Commands;
@@ -57,6 +58,7 @@ pub struct Relay {
     trackers: Trackers,
     migrations: Migrations,
     statistics: Statistics,
+    outcomes: Outcomes,
     shutdown: Shutdown,
 }
 
@@ -76,6 +78,7 @@ impl Relay {
             trackers: Trackers::default(),
             migrations: Migrations::default(),
             statistics: Statistics::new(setup.statistics, setup.host),
+            outcomes: Outcomes::default(),
             shutdown: Shutdown::default(),
         }
     }
@@ -84,6 +87,13 @@ impl Relay {
     #[must_use]
     pub fn with_read_port(mut self, port: u16) -> Self {
         self.frontends.set_read_port(port);
+        self
+    }
+
+    /// Makes it send maintenance notifications when it gets a signal, before it exits.
+    #[must_use]
+    pub fn with_maintenance(mut self, request: Option<connector::MoveClients>) -> Self {
+        self.shutdown.set_move_on_signal(request);
         self
     }
 

@@ -8,11 +8,13 @@ mod kept;
 mod kinds;
 
 pub(crate) use kept::Budget;
+pub(crate) use kinds::{Blocking, Kind, kinds_of};
 
 use crate::client_state::{ClientState, Disconnect};
 use crate::greeting::ConnectionName;
+use connector::ReturnedClient;
 use kept::KeptRequests;
-use kinds::{Blocking, Kind, may_block};
+use kinds::may_block;
 use machine::{Instant, Span};
 use wire::command::{Command, CommandId};
 use wire::number::parse_u64;
@@ -25,7 +27,7 @@ use wire::resumable::{MAX_IDLE_LOG_LEN, Notice};
 const MAX_HELD: usize = 1 << 20;
 /// Up to this average length, the replies of reads are replicated with a write that follows them.
 /// Above it, a round trip costs less, so the write waits until the reads are answered.
-const SMALL_REPLY: usize = 1 << 10;
+pub(crate) const SMALL_REPLY: usize = 1 << 10;
 /// A connection that has lasted this long has ended an interruption.
 const STABLE: Span = Span::secs(1);
 
@@ -34,6 +36,17 @@ const STABLE: Span = Span::secs(1);
 pub(crate) struct Output<'r> {
     pub(crate) to_server: Vec<u8>,
     pub(crate) to_client: &'r [u8],
+    /// After those bytes, the client has to discard its cache.
+    pub(crate) invalidates_all: bool,
+}
+
+/// What the latest server has said in reply to the greeting.
+#[derive(Debug)]
+enum Server {
+    NotGreeted,
+    /// It is of an earlier release, which knows no resumable connections.
+    Legacy,
+    Resumable(ConnectionName),
 }
 
 /// What happens to a client's next request.
@@ -104,8 +117,7 @@ pub(crate) struct Resumption {
     /// The server has refused a log, so the requests in flight have none.
     is_log_refused: bool,
     history: History,
-    /// The server's name for the connection. `Some(None)`: it is of an earlier release.
-    connection: Option<Option<ConnectionName>>,
+    server: Server,
     interruption: Option<Interruption>,
     /// Since when the oldest unanswered request has been the server's next one.
     waiting_since: Instant,
@@ -121,7 +133,7 @@ impl Resumption {
             log: None,
             is_log_refused: false,
             history: History::default(),
-            connection: None,
+            server: Server::NotGreeted,
             interruption: None,
             waiting_since: Instant::default(),
             scanner: ReplyScanner::default(),
@@ -145,35 +157,56 @@ impl Resumption {
         to_server: &mut Vec<u8>,
     ) -> Admission {
         let kind = if input[0] == b'*' { Kind::of(command) } else { Kind::Binding };
-        let answered = state.answered();
         let may_wait =
-            state.awaits_replies() && is_reading && answered >= self.history.last_blocking;
-        // With a new log, a client whose earlier writes have none can be resumed again.
-        let needs_log = (kind == Kind::Write || self.history.has_unlogged_writes && is_reading)
-            && !self.is_log_refused
-            && self.connection != Some(None);
-        match (kind, &mut self.log) {
-            (Kind::Login | Kind::Binding, Some(_)) if may_wait => return Admission::Wait,
+            state.awaits_replies() && is_reading && state.answered() >= self.history.last_blocking;
+        match kind {
+            // The log ends here, so it should not be needed any more.
+            Kind::Login | Kind::Binding if self.log.is_some() && may_wait => {
+                return Admission::Wait;
+            }
             // A server of an earlier release would reply to the notice.
-            (Kind::Binding, _) if self.connection.is_none() => return Admission::Wait,
-            (Kind::Binding, _) => self.leave(state, to_server),
-            (Kind::Login, _) => self.end_log(state, to_server),
-            (Kind::Write, None) if needs_log && may_wait => return Admission::Wait,
-            (_, None) if needs_log && !state.awaits_replies() && !state.is_in_transaction() => {
+            Kind::Binding if matches!(self.server, Server::NotGreeted) => return Admission::Wait,
+            Kind::Binding => self.leave(state, to_server),
+            Kind::Login => self.end_log(state, to_server),
+            _ if self.log.is_some() => {
+                return self.admit_with_log(kind, state, may_wait, to_server);
+            }
+            _ if !self.needs_log(kind, is_reading) => {}
+            Kind::Write if may_wait => return Admission::Wait,
+            _ if state.awaits_replies() || state.is_in_transaction() => {}
+            _ => {
                 self.open_log(false, to_server);
                 return Admission::Wait;
             }
-            (Kind::Write, Some(log)) if answered < self.history.last_unlogged_read && may_wait => {
-                log.set_logs_reads(self.history.average_reply_len <= SMALL_REPLY, to_server);
-                return Admission::Wait;
-            }
-            (_, Some(log)) if kind != Kind::Read || log.logs_reads => {
-                log.acknowledge(answered, to_server);
-                if self.history.average_reply_len > SMALL_REPLY {
-                    log.set_logs_reads(false, to_server);
-                }
-            }
-            _ => {}
+        }
+        Admission::Send
+    }
+
+    /// With a new log, a client whose earlier writes have none can be resumed again.
+    #[inline]
+    fn needs_log(&self, kind: Kind, is_reading: bool) -> bool {
+        (kind == Kind::Write || self.history.has_unlogged_writes && is_reading)
+            && !self.is_log_refused
+            && !matches!(self.server, Server::Legacy)
+    }
+
+    /// Acknowledges replies, and keeps a write from overtaking a read whose reply is not logged.
+    #[inline]
+    fn admit_with_log(
+        &mut self,
+        kind: Kind,
+        state: &ClientState,
+        may_wait: bool,
+        to_server: &mut Vec<u8>,
+    ) -> Admission {
+        let Some(log) = &mut self.log else { return Admission::Send };
+        let has_small_replies = self.history.average_reply_len <= SMALL_REPLY;
+        if kind == Kind::Write && may_wait && state.answered() < self.history.last_unlogged_read {
+            log.set_logs_reads(has_small_replies, to_server);
+            return Admission::Wait;
+        } else if kind != Kind::Read || log.logs_reads {
+            log.acknowledge(state.answered(), to_server);
+            log.set_logs_reads(log.logs_reads && has_small_replies, to_server);
         }
         Admission::Send
     }
@@ -231,7 +264,7 @@ impl Resumption {
     /// The client will not be resumed, so the server should send it errors as to any other.
     pub(crate) fn leave(&mut self, state: &ClientState, to_server: &mut Vec<u8>) {
         self.history.is_bound = true;
-        if matches!(self.connection, Some(Some(_))) && state.is_between_requests() {
+        if matches!(self.server, Server::Resumable(_)) && state.is_between_requests() {
             Notice::Leave.encode(to_server);
         }
     }
@@ -272,7 +305,7 @@ impl Resumption {
         let mut at = 0;
         loop {
             if matches!(self.phase, Phase::Connecting | Phase::Restoring) && !state.is_repeating() {
-                self.fetch_or_reopen(state, now, &mut output.to_server);
+                self.fetch_or_reopen(state, now, output);
             }
             if !self.is_busy() && !state.is_repeating() {
                 break;
@@ -336,6 +369,7 @@ impl Resumption {
         output: &mut Output<'r>,
     ) -> Result<(), Disconnect> {
         match self.phase {
+            _ if state.is_invalidation(reply) => output.invalidates_all = true,
             Phase::Fetching => return self.on_fetched(reply, state, now, output),
             Phase::Opening { resends } => {
                 let id = reply.strip_prefix(b":").and_then(|id| parse_u64(id.trim_ascii_end()));
@@ -350,7 +384,7 @@ impl Resumption {
                 self.is_log_refused = id.is_none();
                 self.phase = Phase::Forwarding;
                 if resends {
-                    self.resend(state, now, &mut output.to_server);
+                    self.resend(state, now, output);
                 } else {
                     self.history.has_unlogged_writes &= id.is_none();
                 }
@@ -363,21 +397,53 @@ impl Resumption {
 
 /// The loss of a connection.
 impl Resumption {
+    /// Takes over a client that the primary in this process has served until its demotion.
+    pub(crate) fn of_returned(
+        budget: Budget,
+        client: &ReturnedClient,
+        state: &mut ClientState,
+        now: Instant,
+    ) -> Result<Self, Disconnect> {
+        let mut own = Resumption::new(budget);
+        let unanswered = Some(&client.unanswered).filter(|request| !request.is_empty());
+        for (index, request) in client.answered.iter().chain(unanswered).enumerate() {
+            state.on_requests(request)?;
+            own.kept.push(state.sent(), request, Some(Kind::of(state.last_command())));
+            if index < client.answered.len() {
+                state.on_whole_reply(b"+OK\r\n")?;
+                own.kept.forget_through(state.settled());
+            }
+        }
+        // The server has not watched what the client does.
+        let last_blocking = state.sent();
+        own.history = History { has_written: true, has_cursor: true, last_blocking, ..own.history };
+        own.server = Server::Resumable(ConnectionName { name: b"-".into(), shares_cursors: true });
+        own.waiting_since = now - client.waited;
+        let is_covered = own.kept.iter().flat_map(kinds_of).all(Kind::is_covered_by_log);
+        if is_covered && own.interrupt(state, false, now).is_some() {
+            Ok(own)
+        } else {
+            Err(Disconnect)
+        }
+    }
+
     /// The name that a server has given the latest connection.
     pub(crate) fn connection_name(&self) -> &[u8] {
-        self.connection.as_ref().and_then(Option::as_ref).map_or(b"-", |own| &own.name)
+        if let Server::Resumable(own) = &self.server { &own.name } else { b"-" }
     }
 
     /// A server has answered the greeting.
     pub(crate) fn on_greeted(&mut self, name: Option<ConnectionName>) -> Result<(), Disconnect> {
-        let shares =
-            |name: &Option<ConnectionName>| name.as_ref().is_some_and(|own| own.shares_cursors);
-        let keeps_cursors = self.connection.as_ref().is_none_or(|old| shares(old) && shares(&name));
+        let keeps_cursors = match (&self.server, &name) {
+            (Server::NotGreeted, _) => true,
+            (Server::Resumable(old), Some(new)) => old.shares_cursors && new.shares_cursors,
+            _ => false,
+        };
         // A server of an earlier release takes only the clients that it always has.
         let is_unplanned =
             self.is_interrupted() && self.interruption.is_some_and(|last| !last.is_planned);
         let is_lost = self.history.has_cursor && !keeps_cursors || name.is_none() && is_unplanned;
-        self.connection = Some(name);
+        self.server = name.map_or(Server::Legacy, Server::Resumable);
         if is_lost { Err(Disconnect) } else { Ok(()) }
     }
 
@@ -391,7 +457,7 @@ impl Resumption {
     ) -> Option<Instant> {
         let skips_entries =
             |request| Blocking::parse(request).is_some_and(|own| own.reads_new_entries());
-        let can_resume = self.connection != Some(None)
+        let can_resume = !matches!(self.server, Server::Legacy)
             && !self.history.has_unlogged_writes
             && !self.has_ended(state)
             && state.can_resume()
@@ -409,7 +475,8 @@ impl Resumption {
         self.interruption.is_some_and(|last| last.resumed.is_none())
     }
 
-    fn fetch_or_reopen(&mut self, state: &mut ClientState, now: Instant, to_server: &mut Vec<u8>) {
+    fn fetch_or_reopen(&mut self, state: &mut ClientState, now: Instant, output: &mut Output<'_>) {
+        let to_server = &mut output.to_server;
         if let Some(log) = &self.log {
             let (id, received) = (log.id.to_string(), (state.answered() - log.base).to_string());
             encode(&["DEPLOYMENT", "REPLIES", "FETCH", &id, &received], to_server);
@@ -419,7 +486,7 @@ impl Resumption {
         {
             self.open_log(true, to_server);
         } else {
-            self.resend(state, now, to_server);
+            self.resend(state, now, output);
         }
     }
 
@@ -450,7 +517,10 @@ impl Resumption {
     }
 
     /// Sends the unanswered requests, after those of an open transaction.
-    fn resend(&mut self, state: &mut ClientState, now: Instant, to_server: &mut Vec<u8>) {
+    fn resend(&mut self, state: &mut ClientState, now: Instant, output: &mut Output<'_>) {
+        // The new server does not know which keys the client has read.
+        output.invalidates_all |= state.is_tracking();
+        let to_server = &mut output.to_server;
         self.phase = Phase::Forwarding;
         if let Some(last) = &mut self.interruption {
             last.resumed = Some(now);
@@ -477,7 +547,8 @@ impl Resumption {
     }
 }
 
-fn bulk_content(reply: &[u8]) -> Option<&[u8]> {
+/// The content of a reply that is a bulk string.
+pub(crate) fn bulk_content(reply: &[u8]) -> Option<&[u8]> {
     let start = memchr::memchr(b'\n', reply.strip_prefix(b"$")?)? + 2;
     reply[start..].strip_suffix(b"\r\n")
 }

@@ -9,12 +9,14 @@ use testkit::connection::Connection;
 use testkit::{Certificates, TestDir, wait_until};
 
 /// The server that has no data, and whose proxy port the clients use.
-const SPARE: usize = 0;
-const APP: &str =
-    "user app on >pw ~* &* -@all +@read +@write +@transaction +@scripting +select +wait";
+pub(super) const SPARE: usize = 0;
+pub(super) const APP: &str = "user app on >pw ~* &* -@all +@read +@write +@transaction \
+    +@scripting +select +wait +cluster|slots";
+/// A cluster of one shard, with the databases that these tests use.
+pub(super) const CLUSTER: &str = "cluster-enabled yes\ncluster-databases 6";
 
 /// Three copies and the spare.
-fn start(more: &str, uses_tls: bool) -> Deployment {
+pub(super) fn start(more: &str, uses_tls: bool) -> Deployment {
     let mut set = Deployment::declare(4, &format!("{APP}\ndeployment-replicas 2\n{more}"));
     for port in set.first..set.first + 4 {
         let own = if port == set.first { "deployment-witness-only yes" } else { "" };
@@ -25,7 +27,7 @@ fn start(more: &str, uses_tls: bool) -> Deployment {
     set
 }
 
-fn application(port: u16, uses_tls: bool) -> Connection {
+pub(super) fn application(port: u16, uses_tls: bool) -> Connection {
     let connection = if uses_tls {
         Connection::open_tls(port, &Certificates::shared())
     } else {
@@ -38,7 +40,7 @@ fn application(port: u16, uses_tls: bool) -> Connection {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Fault {
+pub(super) enum Fault {
     Kill,
     Suspend,
     Terminate,
@@ -47,13 +49,16 @@ enum Fault {
 
 impl Deployment {
     /// Replaces the primary, and returns when it is a replica again.
-    fn replace_primary(&mut self, fault: Fault) {
+    pub(super) fn replace_primary(&mut self, fault: Fault) {
         let old = self.primary();
         let port = self.servers[old].port;
         match fault {
             Fault::Kill => self.servers[old].process.kill(),
             Fault::Suspend => self.servers[old].process.signal(Signal::STOP),
             Fault::Terminate => self.servers[old].process.signal(Signal::TERM),
+            Fault::Failover if self.directives.contains(CLUSTER) => {
+                expect(self.servers[self.with_role("replica")[0]].port, "CLUSTER FAILOVER", "OK");
+            }
             Fault::Failover => expect(port, "FAILOVER", "OK"),
         }
         wait_until("another primary", || {
@@ -82,7 +87,7 @@ const ROUNDS: [(&str, &str); 9] = [
     ("INCR a", ":{n}"),
     ("INCRBY b 0;GET b;SETNX b 0;INCR b;GET b", ":{m};{m};:0;:{n};{n}"),
     ("MULTI|INCR c|EXEC", "+OK;+QUEUED;[:{n}]"),
-    ("EVAL return(redis.call('incr','d')) 0|WAIT 0 1000", ":{n};:*"),
+    ("EVAL return(redis.call('incr','d')) 1 d|WAIT 0 1000", ":{n};:*"),
     ("SELECT 4;INCR e;SELECT 5;INCR e", "+OK;:{n};+OK;:{n}"),
     ("RPUSH jobs {n}", ":*"),
     ("BLPOP jobs 0", "[jobs {n}]"),
@@ -104,9 +109,16 @@ fn run_round(connection: &mut Connection, (requests, replies): (&str, &str), num
     }
 }
 
-fn run_through_failovers(uses_tls: bool, faults: &[Fault]) {
-    let mut set = start("", uses_tls);
-    let port = set.proxy(SPARE);
+pub(super) const ALL_FAULTS: [Fault; 4] =
+    [Fault::Kill, Fault::Suspend, Fault::Terminate, Fault::Failover];
+
+/// Clients of this port check every reply, while the primary is replaced once for each fault.
+pub(super) fn run_through_failovers(
+    set: &mut Deployment,
+    port: u16,
+    uses_tls: bool,
+    faults: &[Fault],
+) {
     application(port, uses_tls).ask("XGROUP CREATE log g 0 MKSTREAM").unwrap();
     // All clients run the same number of rounds, so that the consumers end with their producers.
     let (latest, is_ending) = (AtomicU64::new(0), AtomicBool::new(false));
@@ -130,6 +142,7 @@ fn run_through_failovers(uses_tls: bool, faults: &[Fault]) {
             });
         }
         let _ending = SetOnDrop(is_ending);
+        wait_until("the clients work", || latest.load(Ordering::SeqCst) > 40);
         for fault in faults {
             set.replace_primary(*fault);
         }
@@ -147,12 +160,120 @@ impl Drop for SetOnDrop<'_> {
 
 #[test]
 fn every_request_runs_once_through_every_kind_of_failover() {
-    run_through_failovers(false, &[Fault::Kill, Fault::Suspend, Fault::Terminate, Fault::Failover]);
+    for topology in ["", CLUSTER] {
+        let mut set = start(topology, false);
+        let port = set.proxy(SPARE);
+        run_through_failovers(&mut set, port, false, &ALL_FAULTS);
+    }
 }
 
 #[test]
 fn the_same_holds_with_tls() {
-    run_through_failovers(true, &[Fault::Kill, Fault::Terminate]);
+    for topology in ["", CLUSTER] {
+        let mut set = start(topology, true);
+        let port = set.proxy(SPARE);
+        run_through_failovers(&mut set, port, true, &[Fault::Kill, Fault::Terminate]);
+    }
+}
+
+#[test]
+fn the_clients_of_the_primarys_own_port_continue_after_a_manual_failover() {
+    for uses_tls in [false, true] {
+        let mut set = start("lossless-lease 3000", uses_tls);
+        let port = set.proxy(set.primary());
+        run_through_failovers(&mut set, port, uses_tls, &[Fault::Failover]);
+    }
+}
+
+#[test]
+fn such_a_client_keeps_its_user_and_its_transaction() {
+    let mut set = start("lossless-lease 3000", false);
+    let port = set.proxy(set.primary());
+    let [mut watching, mut queueing, mut subscriber] = [(); 3].map(|()| connect(port));
+    let [mut restricted, mut identified] = [(); 2].map(|()| connect(port));
+    expect(port, "ACL SETUSER auth on >auth +get ~*", "OK");
+    restricted.line("HELLO 3 AUTH auth auth SETNAME auth");
+    identified.line("CLIENT ID");
+    watching.ok("WATCH k");
+    queueing.lines(&["HELLO 3 SETNAME worker", "MULTI", "INCR k"]);
+    subscriber.line("SUBSCRIBE news");
+    let mut anonymous = testkit::client::Client::connect(port);
+    assert!(anonymous.line("AUTH app wrong").starts_with("-WRONGPASS"));
+    set.replace_primary(Fault::Failover);
+
+    assert_eq!(watching.lines(&["MULTI", "SET k 7", "EXEC"])[2], "(null)");
+    assert_eq!(queueing.lines(&["EXEC", "CLIENT GETNAME", "WAIT 2 0"]), ["[:1]", "worker", ":2"]);
+    assert!(restricted.line("CONFIG GET port").starts_with("-NOPERM"));
+    assert_eq!([subscriber.rest(), identified.rest()], ["", ""]);
+    anonymous.send(&requests(["GET k"]));
+    assert!(anonymous.rest_or_reply().contains("NOAUTH"));
+}
+
+#[test]
+fn a_caching_client_discards_its_cache_and_is_tracked_again() {
+    let mut set = start("lossless-lease 3000", false);
+    let mut caching = connect(set.proxy(SPARE));
+    caching.lines(&["HELLO 3", "CLIENT TRACKING ON", "SET k first", "GET k"]);
+    set.replace_primary(Fault::Terminate);
+    caching.send(&requests(["GET k"]));
+    let mut discards = 0;
+    while caching.replies(1) != ["first"] {
+        discards += 1;
+    }
+    assert!(discards > 0);
+    expect(set.proxy(SPARE), "SET k second", "OK");
+    assert_eq!(caching.read_raw(), b">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n");
+    assert_eq!(caching.line("GET k"), "second");
+}
+
+#[test]
+fn a_promotion_ends_the_connections_that_have_a_log_of_an_earlier_term() {
+    let cluster = Deployment::start(3, &format!("{CLUSTER}\nlossless-lease 3000"));
+    let (old, new) = (cluster.primary(), cluster.with_role("replica")[0]);
+    let mut link = connect(cluster.servers[old].port);
+    link.integer("DEPLOYMENT REPLIES OPEN");
+    for successor in [new, old] {
+        link.line("PING");
+        expect(cluster.servers[successor].port, "CLUSTER FAILOVER", "OK");
+        expect(cluster.servers[successor].port, "INFO deployment", "deployment_role:primary");
+        cluster.settle();
+    }
+    assert_eq!(link.rest(), "");
+}
+
+#[test]
+fn a_published_message_counts_as_a_write() {
+    let set = Deployment::start(3, "lossless-lease 3000");
+    let [mut old, mut new] = [(); 2].map(|()| connect(set.servers[set.primary()].port));
+    new.line("DEPLOYMENT PROXIED RESUMABLE -");
+    old.line("DEPLOYMENT PROXIED RESUMABLE -");
+    let id = old.integer("DEPLOYMENT REPLIES OPEN");
+    assert_eq!(old.line("PUBLISH news 1"), ":0");
+    assert_eq!(
+        new.ask(&["DEPLOYMENT", "REPLIES", "FETCH", &id.to_string(), "0"]).as_bytes(),
+        Some(&b":0\r\n"[..])
+    );
+}
+
+#[test]
+fn fetched_replies_wait_for_their_commit() {
+    let set = Deployment::start(3, "deployment-replicas 2\nlossless-lease 3000");
+    let (port, replicas) = (set.servers[set.primary()].port, set.with_role("replica"));
+    let [mut old, mut new] = [(); 2].map(|()| connect(port));
+    new.line("DEPLOYMENT PROXIED RESUMABLE -");
+    old.line("DEPLOYMENT PROXIED RESUMABLE -");
+    let id = old.integer("DEPLOYMENT REPLIES OPEN");
+    set.signal(&replicas, Signal::STOP);
+    old.send(&requests(["INCR k"]));
+    expect(port, "INFO commandstats", "cmdstat_incr:calls=1");
+    new.send(&requests([
+        format!("DEPLOYMENT REPLIES FETCH {id} 0").as_str(),
+        "CLIENT SETNAME asked",
+    ]));
+    expect(port, "CLIENT LIST", "name=asked");
+    expect(port, "CLIENT KILL NAME asked", ":1");
+    assert_eq!(new.rest(), "");
+    set.signal(&replicas, Signal::CONT);
 }
 
 #[test]

@@ -308,6 +308,7 @@ pub enum CommandId {
     DeploymentProxied,
     DeploymentReplies,
     DeploymentReport,
+    DeploymentRoute,
     DeploymentSettings,
     Eventlog,
     EventlogGet,

@@ -102,6 +102,13 @@ impl Protocol {
         self.confirmation != Confirmation::Confirmed
     }
 
+    /// Whether the copy has just been loaded, and needs the primary's position to be confirmed.
+    /// Until then its election would be unverified, so that proxies could not resume their clients.
+    pub(super) fn seeks_primary(&self, now: Instant) -> bool {
+        self.confirmation == Confirmation::Missing
+            && self.loaded_at.is_none_or(|at| now.since(at) < PREPARATION_TIME)
+    }
+
     /// Whether the copy comes from files, and no other in-sync copy is running.
     pub fn is_alone(&self) -> bool {
         self.alone_since.is_some()

@@ -223,7 +223,7 @@ impl BlockedClients {
         self.take(conn)
     }
 
-    fn take(&mut self, conn: ConnId) -> Option<DelayedRequest> {
+    pub(crate) fn take(&mut self, conn: ConnId) -> Option<DelayedRequest> {
         let BlockedClient { requests, deadline, .. } = self.remove(conn)?;
         Some(DelayedRequest { conn, requests, waited: Some(deadline) })
     }

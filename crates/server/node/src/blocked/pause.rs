@@ -3,6 +3,7 @@
 
 use super::DelayedRequest;
 use machine::{ConnId, Instant, Span};
+use std::collections::BTreeSet;
 
 /// The pause state and the requests that it delays.
 #[derive(Default)]
@@ -179,6 +180,11 @@ impl Pause {
     /// Takes all delayed requests, even during a pause, to answer them otherwise.
     pub(crate) fn take_all(&mut self) -> Vec<DelayedRequest> {
         std::mem::take(&mut self.postponed)
+    }
+
+    /// The same for the requests of these clients.
+    pub(crate) fn take_of(&mut self, clients: &BTreeSet<ConnId>) -> Vec<DelayedRequest> {
+        self.postponed.extract_if(.., |held| clients.contains(&held.conn)).collect()
     }
 
     /// How many clients wait for the end.

@@ -1,5 +1,5 @@
-//! The commands with which a deployment behaves as one server: DEPLOYMENT PROXIED, LOGIN, MERGE
-//! and SETTINGS, and CONFIG SET and ACL on a proxy port.
+//! The commands with which a deployment behaves as one server: DEPLOYMENT PROXIED, ROUTE, LOGIN,
+//! MERGE and SETTINGS, and CONFIG SET and ACL on a proxy port.
 
 use crate::node::Node;
 use crate::request::RequestContext;
@@ -9,6 +9,7 @@ use machine::ClientCertificate;
 use session::{Awaited, Session};
 use wire::command::CommandId;
 use wire::number::parse_u64;
+use wire::proxied::RouteReply;
 use wire::reply::Reply;
 use wire::resumable;
 
@@ -33,6 +34,7 @@ impl Node {
             CommandId::DeploymentOrder => return self.deployment_order(words, session, cx),
             CommandId::DeploymentReplies => return self.reply_log_command(words, session, cx),
             CommandId::DeploymentProxied => self.mark_proxied(words, session, cx),
+            CommandId::DeploymentRoute => self.describe_route(session, cx),
             CommandId::DeploymentLogin => self.log_in_for_proxy(words, session, cx),
             CommandId::DeploymentMerge => self.exchange_settings(words, session, cx),
             _ => self.settings_command(words, session, cx),
@@ -63,7 +65,7 @@ impl Node {
         if options.iter().filter(|is_given| **is_given).count() != words.len() {
             return Err(SYNTAX);
         }
-        session.modes.is_proxied = !is_off;
+        (session.modes.is_proxied, session.modes.must_stay) = (!is_off, true);
         session.modes.is_relayed = !is_off && self.clustering.is_some();
         session.modes.needs_in_sync = reads;
         session.modes.readonly |= reads;
@@ -95,6 +97,36 @@ impl Node {
         Ok(format!("OK {}{} {cursors}", self.run_id, session.id))
     }
 
+    /// `DEPLOYMENT ROUTE`. Every user may send it, so that a proxy needs no privileges.
+    fn describe_route(
+        &self,
+        session: &Session,
+        cx: &mut RequestContext<'_>,
+    ) -> Result<(), &'static str> {
+        if !session.is_authenticated() {
+            return Err(session::admission::NOAUTH);
+        } else if !self.config.is_declared() {
+            return Err("ERR This server is in no deployment");
+        }
+        let (primary, term) = self.routed_primary(cx.now.mono).unzip();
+        let parts = |address: &lossless::Address| (address.host().into(), address.port());
+        let route = RouteReply {
+            name: self.config.deployment.name.clone(),
+            id: self
+                .lossless
+                .membership()
+                .map(|own| own.deployment.to_string())
+                .unwrap_or_default(),
+            is_cluster: self.clustering.is_some(),
+            primary: primary.as_ref().map(parts),
+            members: self.peer_reports().map(|(address, _)| parts(address)).collect(),
+            term: term.unwrap_or(0),
+            shares_scripts: self.shares_settings(cx.now),
+        };
+        route.write(&mut Reply::new(cx.buffer, session.protocol));
+        Ok(())
+    }
+
     /// `DEPLOYMENT LOGIN common-name [uri ...]`.
     fn log_in_for_proxy(
         &mut self,
@@ -108,6 +140,7 @@ impl Node {
         let mut names = words.iter().map(|word| String::from_utf8_lossy(word).into_owned());
         let common_name = names.next().filter(|name| !name.is_empty());
         let (admission, uris) = (&self.config.admission, names.collect());
+        session.modes.must_stay = true;
         session.log_out(admission.acl.default_user());
         if !admission.log_in_by_certificate(ClientCertificate { common_name, uris }, session) {
             self.sessions.unmatched_certificates += 1;

@@ -6,7 +6,7 @@ const INTRODUCTION: &str = include_str!("reference_introduction.txt");
 /// One line per supported directive: `name | unit or syntax | description`.
 const DESCRIPTIONS: &str = include_str!("descriptions.txt");
 /// The directives that neither Redis nor Valkey has.
-const HOLDFAST_ONLY: [&str; 22] = [
+const HOLDFAST_ONLY: [&str; 24] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
@@ -25,6 +25,8 @@ const HOLDFAST_ONLY: [&str; 22] = [
     "lossless-witness-user",
     "lossless-witnesses",
     "metrics-port",
+    "proxy-drain-timeout",
+    "proxy-maintenance-address",
     "proxy-read-port",
     "rdb-format",
     "replica-accept-empty-primary",

@@ -149,6 +149,14 @@ pub(super) fn percentiles(_: &str, words: &[&str]) -> Result<String, ConfigError
     }
 }
 
+/// `proxy-maintenance-address`.
+pub(super) fn maintenance_address(_: &str, words: &[&str]) -> Result<String, ConfigError> {
+    use connector::MaintenanceAddress;
+    let text = one(words)?;
+    let is_valid = text.is_empty() || MaintenanceAddress::parse(text).is_some();
+    if is_valid { Ok(text.into()) } else { Err(MaintenanceAddress::SYNTAX.into()) }
+}
+
 /// The shutdown flags for a signal, or `default`.
 pub(super) fn on_signal(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     const KNOWN: [&str; 7] = ["default", "save", "nosave", "now", "force", "safe", "failover"];

@@ -40,11 +40,7 @@ impl Node {
             ToNode::Freeze { epoch, to_the_end } => self.begin_freeze(epoch, to_the_end, now, out),
             ToNode::AskWitnesses { is_manual } => self.ask_witnesses(is_manual, now),
             ToNode::Thaw => self.thaw(out),
-            ToNode::PauseWrites => {
-                self.pause.hold(hold::MANUAL, true);
-                let offset = self.stream.end();
-                clustering.send_to_control_plane(ToCluster::PausedAt { offset }, out);
-            }
+            ToNode::PauseWrites => self.pause_for_failover(out),
             ToNode::ResumeWrites => {
                 // A primary that was not replaced has to acquire its lease again.
                 if self.role.is_primary() {
@@ -86,6 +82,16 @@ impl Node {
                 self.migrations.open_slot(number);
                 clustering.on_reply(number, &reply, &mut self.sessions, out);
             }
+        }
+    }
+
+    /// Stops the writes for a manual failover, and reports the offset that the replica must reach.
+    fn pause_for_failover(&mut self, out: &mut Out) {
+        self.pause.hold(hold::MANUAL, true);
+        self.end_write_group();
+        if let Some(clustering) = &self.clustering {
+            let offset = self.stream.end();
+            clustering.send_to_control_plane(ToCluster::PausedAt { offset }, out);
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod replica_set;
 mod report;
+mod returned_clients;
 mod settings;
 
 use crate::clustering::ClusterState;

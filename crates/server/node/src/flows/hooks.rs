@@ -27,7 +27,7 @@ impl Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
             acl, certificates, lossless, held, witness, slot_import, slot_pause, replays,
-            changes, verification,
+            changes, verification, proxy_route,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _, reply_table: _, retirements: _,
             // These store no client's connection.
@@ -36,7 +36,7 @@ impl Node {
             current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
             failover: _, recovery: _, rescue: _, command_logs: _,
             slot_stats: _, event_log: _, slot_jobs: _, slot_markers: _, slot_export: _,
-            slot_claims: _, role: _, manager: _, member: _, proxy_route: _, shared: _,
+            slot_claims: _, role: _, manager: _, member: _, shared: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -62,6 +62,7 @@ impl Node {
         replays.forget(conn);
         changes.forget(conn);
         verification.forget(conn);
+        proxy_route.forget(conn);
         files.forget(conn);
         shutdown.forget(conn);
         rewriting.forget(conn);

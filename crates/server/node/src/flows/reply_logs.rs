@@ -3,7 +3,8 @@
 
 use crate::node::Node;
 use crate::reply_table::{GroupNote, Record};
-use machine::{CloseReason, Instant, Now};
+use crate::request::retire;
+use machine::{CloseReason, Instant, Now, Out};
 use session::Session;
 
 impl Node {
@@ -33,6 +34,18 @@ impl Node {
         let Some(note) = GroupNote::parse(ping) else { return false };
         self.reply_table.apply_note(note, now);
         note != GroupNote::Term
+    }
+
+    /// This server has become the primary. The logs of its earlier term count as closed, so their
+    /// connections must not write again. Only those of a cluster's proxy outlast a demotion.
+    pub(super) fn end_earlier_logs(&mut self, now: Instant, out: &mut Out) {
+        self.reply_table.close_all(now);
+        for session in self.sessions.iter_mut() {
+            if session.recorder().is_some() {
+                retire(session);
+                out.close_after_flush(session.conn);
+            }
+        }
     }
 
     pub(super) fn on_resumable_closed(

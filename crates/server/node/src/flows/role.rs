@@ -58,6 +58,7 @@ impl Node {
 
     fn link_to_primary(&mut self, target: Target, was_primary: bool, now: Now, out: &mut Out) {
         if was_primary && self.is_member() && self.clustering.is_none() {
+            self.return_proxy_clients(now, out);
             self.disconnect_clients(out);
         }
         self.prepare_link(target, now, out);
@@ -122,7 +123,7 @@ impl Node {
             return;
         }
         self.role.change(RoleChange::Promote);
-        self.reply_table.close_all(now.mono);
+        self.end_earlier_logs(now.mono, out);
         self.files.aof_mut().flush_local(&self.stream, out);
         self.primary_link.end(now.mono, out);
         out.act(Action::LogAs { role: 'M' });

@@ -8,6 +8,7 @@ use crate::node::Node;
 use crate::recovery::DataFile;
 use crate::shutdown::ShutdownOptions;
 use cluster::message::ToCluster;
+use connector::{MaintenanceAddress, MoveClients};
 use machine::{Action, Level, Now, Out, Signal, Span};
 use session::Topic;
 use wire::sentinel::{HELLO_CHANNEL, SHUTDOWN_NOTICE};
@@ -89,6 +90,9 @@ impl Node {
         if exit.safe && !self.is_safe_to_exit(exit.force, out) {
             return self.refuse_shutdown(out);
         }
+        if !again && !is_urgent && self.move_proxy_clients(exit, now, out) {
+            return ExitTiming::Later;
+        }
         if let Some(timing) = self.await_initial_aof(exit, out) {
             return timing;
         }
@@ -105,6 +109,21 @@ impl Node {
         self.pause.hold(hold::SHUTDOWN, true);
         self.shutdown.await_replicas(exit, now.mono + timeout);
         ExitTiming::Later
+    }
+
+    /// Gives the clients of the proxy port time to move. Returns whether the shutdown waits for
+    /// them. A primary without a successor does not, because no other server could serve them.
+    fn move_proxy_clients(&mut self, exit: ShutdownOptions, now: Now, out: &mut Out) -> bool {
+        let process = &self.config.process;
+        let address = MaintenanceAddress::parse(&process.maintenance_address);
+        let Some(address) = address.filter(|_| !exit.has_moved_clients && !self.may_be_replaced())
+        else {
+            return false;
+        };
+        // A former primary has to go on replicating meanwhile.
+        self.pause.hold(hold::SHUTDOWN, false);
+        let request = MoveClients { address, timeout: Span::secs(process.drain_timeout) };
+        self.shutdown.move_clients(exit, request, now.mono, out)
     }
 
     fn refuse_shutdown(&mut self, out: &mut Out) -> ExitTiming {
@@ -169,7 +188,13 @@ impl Node {
             self.shut_down(exit, now, out);
         }
         let Some(until) = self.shutdown.deadline() else { return };
-        if self.shutdown.failing_over().is_some() {
+        if let Some(exit) = self.shutdown.moving() {
+            if until <= now.mono {
+                self.shutdown.abort();
+                self.shut_down(exit, now, out);
+            }
+            return;
+        } else if self.shutdown.failing_over().is_some() {
             return self.check_takeover(until, now, out);
         }
         let (lagging, all) = self.lagging_replicas();
@@ -289,6 +314,7 @@ impl Node {
 
     /// SHUTDOWN ABORT: fails the pending shutdown. Returns whether there was one.
     pub(crate) fn abort_shutdown(&mut self, out: &mut Out) -> bool {
+        self.shutdown.cancel_move(out);
         if !self.shutdown.abort() {
             return false;
         }

@@ -13,17 +13,33 @@ use wire::command::{Command, CommandId, Group};
 use wire::proxied::{NOT_IN_SYNC, SLOT_CURSOR, UNVERIFIED_USERS};
 use wire::slot::SLOTS;
 
-/// The user as which a request authenticates, if it does.
-fn login_user<'a>(id: CommandId, args: &[&'a [u8]]) -> Option<&'a [u8]> {
+/// The user as which a request authenticates, and its password, if it does.
+pub(crate) fn credentials<'a>(id: CommandId, args: &[&'a [u8]]) -> Option<[&'a [u8]; 2]> {
     match (id, args) {
-        (CommandId::Auth, [_, _]) => Some(DEFAULT_USER),
-        (CommandId::Auth, [_, user, _]) => Some(user),
-        (CommandId::Hello, _) => args
-            .windows(3)
-            .rfind(|words| words[0].eq_ignore_ascii_case(b"auth"))
-            .map(|words| words[1]),
+        (CommandId::Auth, [_, password]) => Some([DEFAULT_USER, password]),
+        (CommandId::Auth, [_, user, password]) => Some([user, password]),
+        (CommandId::Hello, [_, _, options @ ..]) => hello_credentials(options),
         _ => None,
     }
+}
+
+/// The last AUTH counts. A user, a password or a name may be that word too.
+fn hello_credentials<'a>(mut options: &[&'a [u8]]) -> Option<[&'a [u8]; 2]> {
+    let mut found = None;
+    loop {
+        options = match options {
+            [word, user, password, rest @ ..] if word.eq_ignore_ascii_case(b"auth") => {
+                found = Some([*user, *password]);
+                rest
+            }
+            [_, _, rest @ ..] => rest,
+            _ => return found,
+        };
+    }
+}
+
+fn login_user<'a>(id: CommandId, args: &[&'a [u8]]) -> Option<&'a [u8]> {
+    credentials(id, args).map(|[user, _]| user)
 }
 
 /// Whether a request is needed to verify the users, or to find out why that fails.
@@ -40,6 +56,7 @@ fn is_discovery(spec: &Command) -> bool {
     matches!(spec.id, Id::ClientSetname | Id::ClientSetinfo | Id::Select | Id::EventlogGet)
         || matches!(spec.id, Id::ClusterInfo | Id::ClusterNodes | Id::ClusterGetslotmigrations)
         || matches!(spec.id, Id::ClusterSlots | Id::ClusterShards | Id::ClusterMyid)
+        || spec.id == Id::DeploymentRoute
         || spec.group == Group::Sentinel && spec.id != Id::SentinelFailover
 }
 
@@ -79,7 +96,7 @@ impl Node {
 
     /// A session has got its user.
     pub(crate) fn note_login(&mut self, session: &mut Session, now: Now) {
-        self.end_reply_log(session, now.mono);
+        self.end_log_of_other_user(session, now.mono);
         let is_unverified = !self.has_current_users(now)
             && session.is_authenticated()
             && !is_own_user(&self.config, session.user().name());

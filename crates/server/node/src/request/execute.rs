@@ -49,6 +49,21 @@ fn accesses_data(spec: &Command) -> bool {
         || spec.id == Id::HimportSet
 }
 
+/// Answers CLIENT MAINT_NOTIFICATIONS for a replica set's proxy, which sends the notifications.
+#[cold]
+fn accepts_notifications(
+    session: &mut Session,
+    call: &Call<'_>,
+    cx: &mut RequestContext<'_>,
+) -> bool {
+    let is_forwarded = session.modes.is_proxied && !session.modes.is_relayed;
+    let is_accepted = is_forwarded && session.set_notifications(call.request.args);
+    if is_accepted {
+        Reply::new(cx.buffer, session.protocol).ok();
+    }
+    is_accepted
+}
+
 /// The context shared by consecutive requests of one connection.
 pub(crate) struct RequestContext<'t> {
     pub(crate) now: Now,
@@ -86,6 +101,7 @@ impl Node {
         let spec = match self.resolve(session, call, cx) {
             Ok(spec) => spec,
             Err(_) if admission::reject_http(call.request.args[0], session, cx.out) => return,
+            Err(_) if accepts_notifications(session, call, cx) => return,
             Err(refused) if self.await_short_load(&refused, session, call, cx.now) => return,
             Err(refused) => return self.refuse(session, call, &refused, cx),
         };
@@ -644,6 +660,7 @@ impl Node {
             && (may_log_in || matches!(id, CommandId::Auth | CommandId::Reset))
         {
             self.note_login(session, cx.now);
+            self.keep_login(id, args, session);
         }
         if session.protocol != previous_protocol {
             self.subscriptions.update_protocol(session);

@@ -7,15 +7,16 @@ use crate::node::Node;
 use crate::reply_table::Record;
 use lossless::Tenure;
 use machine::{Instant, Now, Splice};
-use session::{Awaited, MAX_LOG_LEN, Session, gate};
+use session::{Awaited, ReplyRecorder, Session, gate};
 use std::borrow::Cow;
 use wire::command::{self, Command, CommandId};
 use wire::number::parse_u64;
 use wire::reply::Reply;
-use wire::resumable::{Notice, is_plain_read};
+use wire::resumable::{Notice, UNKNOWN_OUTCOME, is_plain_read};
 
 const NO_LOG: &str = "ERR Only a resumable connection to a lossless primary has a reply log";
-const UNKNOWN_OUTCOME: &str = "ERR The outcome of these requests is unknown";
+/// A cluster's proxy asks again after this error, here or at the next primary.
+const NOT_SERVING: &str = "CLUSTERDOWN The cluster is down";
 /// The errors of a server that is not, or not yet, able to serve as the primary.
 const FAILOVER_ERRORS: [&[u8]; 5] =
     [b"MASTERDOWN ", b"NOREPLICAS ", b"READONLY ", b"LOADING ", b"MISCONF "];
@@ -65,7 +66,7 @@ impl Node {
         }
         // The proxy has not learnt of the new primary yet, and its client expects current data.
         let uses_data = |spec: &Command| self.specs[spec.id as usize].demands & gate::DATA != 0;
-        if self.role.is_replica() && self.is_member() && spec.is_some_and(uses_data) {
+        if self.role.is_replica() && self.hides_failovers() && spec.is_some_and(uses_data) {
             return retire(session);
         }
         let outer =
@@ -77,8 +78,15 @@ impl Node {
             self.discard_reply(start, cx);
             return retire(session);
         }
-        let reply = || whole_reply(cx.buffer, start, &self.data.splices);
+        let reply = |max_len| whole_reply(cx.buffer, start, &self.data.splices, max_len);
         record(spec, session, has_written, reply);
+    }
+
+    /// Whether the proxies expect a closed connection instead of the errors of a failover. A
+    /// cluster's proxy retries after errors, and its clients share their connections.
+    #[inline]
+    fn hides_failovers(&self) -> bool {
+        self.clustering.is_none() && self.is_member()
     }
 
     /// Whether a request that has got this error is likely to succeed soon, here or elsewhere.
@@ -86,6 +94,7 @@ impl Node {
     fn is_failover_error(&self, error: &[u8], now: Now) -> bool {
         let error = error.strip_prefix(EXEC_ABORTED).unwrap_or(error);
         FAILOVER_ERRORS.iter().any(|code| error.starts_with(code))
+            && self.clustering.is_none()
             && self.rejects_data_commands(now)
             && self.retirements.expects_failover(now.mono)
             && !self.config.clients.standby
@@ -108,8 +117,16 @@ impl Node {
         }
     }
 
+    /// A session has authenticated. A cluster's proxy repeats AUTH to test a client's password.
+    pub(super) fn end_log_of_other_user(&mut self, session: &mut Session, now: Instant) {
+        let Some(id) = session.recorder().map(|recorder| recorder.id) else { return };
+        if self.clustering.is_none() || !self.reply_table.is_open(id, session.user().name()) {
+            self.end_reply_log(session, now);
+        }
+    }
+
     /// Discards a connection's log, because the proxy has no use for it or the user has changed.
-    pub(super) fn end_reply_log(&mut self, session: &mut Session, now: Instant) {
+    fn end_reply_log(&mut self, session: &mut Session, now: Instant) {
         if let Some(recorder) = session.resumable.as_mut().and_then(|own| own.recorder.take()) {
             self.reply_table.record(Record::End { id: recorder.id }, now);
         }
@@ -139,9 +156,12 @@ impl Node {
             session,
             gate::AUTH | gate::LOADED | gate::DATA | gate::HEALTHY,
         )?;
-        if !self.is_member() || session.resumable.is_none() {
+        let is_cluster = self.clustering.is_some();
+        if !self.is_member() || session.resumable.is_none() && !is_cluster {
             return Err(CommandRejection::Error(NO_LOG.into()));
-        } else if !self.role.is_primary() {
+        } else if is_cluster && self.lossless.is_enrolled() && !self.is_serving_primary() {
+            return Err(CommandRejection::Error(NOT_SERVING.into()));
+        } else if !is_cluster && !self.role.is_primary() {
             // The proxy is about to learn of the new primary.
             retire(session);
             return Ok(());
@@ -157,6 +177,10 @@ impl Node {
         Ok(())
     }
 
+    fn is_serving_primary(&self) -> bool {
+        self.role.is_primary() && self.lossless.is_serving()
+    }
+
     fn check_reply_log_gates(&self, session: &Session, gates: u32) -> Result<(), CommandRejection> {
         self.check_gates(command::get(CommandId::DeploymentReplies), session, gates)
     }
@@ -166,9 +190,8 @@ impl Node {
         let id = self.random.number() >> 1;
         self.stream.begin_group();
         self.reply_table.record(Record::Open { id, user: session.user().name() }, cx.now.mono);
-        if let Some(resumable) = &mut session.resumable {
-            resumable.recorder = Some(session::ReplyRecorder::new(id));
-        }
+        let recorder = ReplyRecorder::new(id, self.clustering.is_some());
+        session.resumable.get_or_insert_default().recorder = Some(recorder);
         // WAIT has to cover what the client has written on its earlier connections.
         session.written.offset = Some(self.stream.end());
         self.held.await_commit(false, session);
@@ -219,11 +242,11 @@ fn record<'r>(
     spec: Option<&Command>,
     session: &mut Session,
     has_written: bool,
-    reply: impl FnOnce() -> Option<Cow<'r, [u8]>>,
+    reply: impl FnOnce(usize) -> Option<Cow<'r, [u8]>>,
 ) {
     let (waiting, is_queueing) = (session.waiting, session.transaction.queue.is_some());
     let Some(recorder) = session.recorder() else { return };
-    if !has_written && !recorder.logs_reads && spec.is_some_and(is_plain_read) {
+    if !has_written && !recorder.logs_reads && !is_queueing && spec.is_some_and(is_plain_read) {
         return;
     }
     // A log ends up in files, so it gets no reply that may have a password.
@@ -231,7 +254,7 @@ fn record<'r>(
     let is_secret =
         recorder.omits_transaction || matches!(family, Some(CommandId::Config | CommandId::Acl));
     recorder.omits_transaction = is_secret && is_queueing;
-    let reply = reply();
+    let reply = reply(recorder.max_reply_len(has_written));
     let is_pending = reply.as_ref().is_some_and(|reply| reply.is_empty());
     let reply = reply.as_deref().filter(|_| !is_secret);
     if waiting.is_for(Awaited::Script) {
@@ -246,13 +269,18 @@ fn record<'r>(
 
 /// The reply at `start` with its large values, unless it is too long for a log.
 #[inline]
-fn whole_reply<'b>(buffer: &'b [u8], start: usize, splices: &[Splice]) -> Option<Cow<'b, [u8]>> {
+fn whole_reply<'b>(
+    buffer: &'b [u8],
+    start: usize,
+    splices: &[Splice],
+    max_len: usize,
+) -> Option<Cow<'b, [u8]>> {
     let splices = &splices[splices.partition_point(|splice| splice.at <= start)..];
     if splices.is_empty() {
         return buffer.get(start..).map(Cow::Borrowed);
     }
     let len = buffer.len() - start + splices.iter().map(|splice| splice.range.len()).sum::<usize>();
-    let (mut reply, mut at) = ((len <= MAX_LOG_LEN).then(|| Vec::with_capacity(len))?, start);
+    let (mut reply, mut at) = ((len <= max_len).then(|| Vec::with_capacity(len))?, start);
     for splice in splices {
         reply.extend_from_slice(&buffer[at..splice.at]);
         reply.extend_from_slice(&splice.bytes[splice.range.clone()]);

@@ -1,8 +1,8 @@
 //! Passes the bytes of a pair from one end to the other, with backpressure.
 
 use super::replica_reads::Offer;
-use super::{Forwarder, MAX_QUEUED};
-use crate::client_state::Disconnect;
+use super::{Forwarder, MAX_QUEUED, Origin};
+use crate::client_state::{Disconnect, INVALIDATE_ALL};
 use crate::pairs::End;
 use crate::resumption::Output;
 use machine::{Action, ConnId, Instant, Out};
@@ -10,6 +10,10 @@ use machine::{Action, ConnId, Instant, Out};
 impl Forwarder {
     pub(super) fn received(&mut self, conn: ConnId, bytes: &[u8], now: Instant, out: &mut Out) {
         let Some(End { other, client, finished: false }) = self.pairs.end_mut(conn) else {
+            if self.waiting.get(&conn).is_some_and(|own| own.origin == Origin::Returned) {
+                let Ok(len) = self.restore(conn, bytes, now, out) else { return out.close(conn) };
+                out.consumed(len);
+            }
             // The server is not connected yet, or the client is being closed.
             return out.act(Action::PauseReads { conn });
         };
@@ -26,6 +30,11 @@ impl Forwarder {
         };
         out.consumed(*forwarded.as_ref().unwrap_or(&bytes.len()));
         if forwarded.is_err() {
+            let mut clients = [conn, other].into_iter();
+            let is_in_doubt = clients.any(|end| {
+                self.pairs.client_mut(end).is_some_and(|own| own.state.awaits_replies())
+            });
+            self.outcomes.unknown += u64::from(is_in_doubt);
             self.pairs.remove(conn);
             for end in [conn, other] {
                 self.readers.remove(end, now, out);
@@ -75,6 +84,9 @@ impl Forwarder {
             at += len;
         }
         limit_queue(conn, server, out);
+        if self.maintenance.is_some() {
+            self.notify(conn, now, out);
+        }
         Ok(at)
     }
 
@@ -90,13 +102,19 @@ impl Forwarder {
         let client = self.pairs.client_mut(conn).ok_or(Disconnect)?;
         let (was_blocked, could_wait) = (client.is_blocked(), client.state.can_wait());
         // A client that has given up may repeat its requests by itself.
-        if client.is_interrupted() && out.is_disconnected(conn) {
+        let was_interrupted = client.is_interrupted();
+        if was_interrupted && out.is_disconnected(conn) {
             return Err(Disconnect);
         }
         let mut output = Output::default();
         let taken = client.on_output(bytes, now, &mut output);
         out.queue(conn, output.to_client);
         let taken = taken?;
+        self.outcomes.resumed += u64::from(was_interrupted && !client.is_interrupted());
+        if output.invalidates_all {
+            client.state.is_between_replies().then_some(()).ok_or(Disconnect)?;
+            out.queue(conn, INVALIDATE_ALL);
+        }
         if !output.to_server.is_empty() {
             out.queue_owned(server, output.to_server);
         }

@@ -172,6 +172,14 @@ impl Backend {
         }
     }
 
+    /// The primaries of a cluster, including those of a deployment that have no slots.
+    pub(crate) fn all_primaries(&self) -> Vec<u32> {
+        let Backend::Cluster(cluster) = self else { return Vec::new() };
+        let others = cluster.deployment.iter().flat_map(Deployment::primaries);
+        let others = others.filter(|server| !cluster.servers.contains(server));
+        cluster.servers.iter().copied().chain(others).collect()
+    }
+
     /// Present for a cluster whose nodes share their settings.
     pub(crate) fn deployment(&self) -> Option<&Deployment> {
         if let Backend::Cluster(cluster) = self { cluster.deployment.as_ref() } else { None }

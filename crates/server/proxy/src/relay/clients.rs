@@ -8,6 +8,7 @@ pub(super) mod transaction;
 
 use super::login::LoginId;
 use super::request::{ClientId, RequestId};
+use crate::resumption::SMALL_REPLY;
 use client::Client;
 use machine::{Action, ConnId, Out};
 
@@ -127,6 +128,7 @@ impl Clients {
         let conn = id.client.conn;
         let client = self.records.get_mut(conn.0 as usize).and_then(Option::as_deref_mut);
         let Some(client) = client.filter(|client| client.id == id.client) else { return false };
+        client.logs_reads &= reply.len() <= SMALL_REPLY;
         client.replies.take(id, reply, self.batch.buffer_for(conn, out));
         client.waits && client.replies.is_empty()
     }

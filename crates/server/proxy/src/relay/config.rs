@@ -80,4 +80,6 @@ pub struct Seeds {
     pub nodes: Vec<Target>,
     /// `None` if no authentication is needed.
     pub credentials: Option<Credentials>,
+    /// The nodes are known to be a deployment. A node tells the proxy that it embeds by itself.
+    pub is_deployment: bool,
 }

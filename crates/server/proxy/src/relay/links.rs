@@ -1,6 +1,8 @@
 //! The servers and the connections to them.
 
 mod link;
+mod link_log;
+mod recovery;
 mod resend_buffer;
 
 use super::login::{Login, LoginId, Logins};
@@ -9,7 +11,8 @@ use crate::pools::stats::ServerStats;
 use connector::{ConnectAttempt, SlotMap, Target};
 use core::net::IpAddr;
 use link::LinkState;
-use machine::{Address, ConnId, Instant, Out, Span, Status, Token};
+use machine::{Address, ConnId, Instant, NetError, Out, Span, Status, Token};
+use recovery::Recovery;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use link::{Link, LostRequest, Skipped, SubscriptionReply};
@@ -56,6 +59,10 @@ pub(crate) struct Links {
     closed: BTreeMap<u32, ServerStats>,
     /// Whether new connections use TLS.
     tls: bool,
+    /// The servers are the nodes of a deployment, which keep reply logs.
+    logs_replies: bool,
+    recovering: BTreeMap<LinkId, Recovery>,
+    next_recovery_check: Option<Instant>,
     own_node: Option<OwnNode>,
     /// Cluster nodes that have lost a connection and not answered since. A dying process may still
     /// accept the next one, and a write sent over it would be in doubt too.
@@ -90,6 +97,15 @@ impl Links {
 
     pub(crate) fn set_tls(&mut self, tls: bool) {
         self.tls = tls;
+    }
+
+    #[inline]
+    pub(crate) fn logs_replies(&self) -> bool {
+        self.logs_replies
+    }
+
+    pub(crate) fn set_logs_replies(&mut self, logs_replies: bool) {
+        self.logs_replies = logs_replies;
     }
 
     /// Records the sender of a slot map. Where the map has no host for it, the seed's applies.
@@ -199,7 +215,11 @@ impl Links {
     /// Queues a request on a connection.
     #[inline]
     pub(crate) fn push(&mut self, id: LinkId, pending: PendingRequest, request: &[u8]) {
+        let logs_replies = self.logs_replies;
         let Some(link) = self.get_mut(id) else { return };
+        if logs_replies {
+            link.log.on_request(&pending, request);
+        }
         let is_first = link.push(pending, request);
         self.is_overloaded |= link.unanswered_bytes() > MAX_UNANSWERED_BYTES;
         if is_first {
@@ -300,7 +320,7 @@ impl Links {
     pub(crate) fn release(&mut self, id: LinkId, now: Instant) {
         if let Some(link) = self.get_mut(id) {
             link.owner = None;
-            if link.is_half_closing() {
+            if link.is_half_closing() || link.is_lost() {
                 return;
             }
             let key = (link.server, link.login);
@@ -352,7 +372,10 @@ impl Links {
         *grown(&mut self.by_conn, conn.0) = Some(id);
         let is_suspect = self.server(id).is_some_and(|server| self.suspect.contains(&server));
         let Some(link) = self.get_mut(id) else { return };
-        if count > 0 {
+        if let Some(fetch) = link.log.fetch_request() {
+            link.state = LinkState::Handshake(conn, count + 1);
+            out.queue(conn, &[greeting, fetch].concat());
+        } else if count > 0 {
             link.state = LinkState::Handshake(conn, count);
             out.queue(conn, &greeting);
         } else if is_suspect {
@@ -373,7 +396,7 @@ impl Links {
                 link.state = LinkState::Ready(conn);
                 link.send(out);
             }
-            LinkState::Connecting(_) | LinkState::Ready(_) => {}
+            LinkState::Connecting(_) | LinkState::Ready(_) | LinkState::Disconnected => {}
         }
         let server = link.server;
         self.suspect.remove(&server);
@@ -381,25 +404,34 @@ impl Links {
 
     /// Removes a connection, closing it if it is open.
     pub(crate) fn remove(&mut self, id: LinkId, out: &mut Out) -> Option<Box<Link>> {
-        self.get(id)?;
+        self.get_mut(id)?.on_loss(None);
+        self.disconnect(id, out);
         let (_, link) = self.all[id.at as usize].take()?;
         self.free.push(id.at);
-        self.interrupted_trackers.extend(self.logins.get(link.login).tracker());
+        self.recovering.remove(&id);
         link.add_traffic_to(self.closed.entry(link.server).or_default());
-        match &link.state {
+        Some(link)
+    }
+
+    /// Closes a link's connection, and keeps other requests from using the link.
+    pub(crate) fn disconnect(&mut self, id: LinkId, out: &mut Out) {
+        let Some(link) = self.get_mut(id) else { return };
+        let (server, login) = (link.server, link.login);
+        match link.take_state() {
             LinkState::Connecting(attempt) => drop(self.attempts.remove(&attempt.token())),
             LinkState::Handshake(conn, _) | LinkState::Pinging(conn) | LinkState::Ready(conn) => {
                 self.by_conn[conn.0 as usize] = None;
-                out.close(*conn);
+                out.close(conn);
             }
+            LinkState::Disconnected => {}
         }
-        if let Some(idle) = self.idle.get_mut(&(link.server, link.login)) {
+        self.interrupted_trackers.extend(self.logins.get(login).tracker());
+        if let Some(idle) = self.idle.get_mut(&(server, login)) {
             idle.retain(|other| *other != id);
         }
-        if self.shared(link.server, link.login) == Some(id) {
-            self.shared[link.login.0 as usize][link.server as usize] = None;
+        if self.shared(server, login) == Some(id) {
+            self.shared[login.0 as usize][server as usize] = None;
         }
-        Some(link)
     }
 
     /// Takes the tracking clients that have lost a connection.
@@ -449,7 +481,7 @@ impl Links {
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.sweep
+        self.sweep.into_iter().chain(self.next_recovery_check).min()
     }
 
     /// Closes idle connections and those of unused logins, if that is due.
@@ -490,6 +522,88 @@ impl Links {
             status.field("backend_lost_connections", totals.server_err);
             status.field("backend_connections", totals.server_connections);
             status.field("backend_pending_requests", totals.in_queue + totals.out_queue);
+        }
+    }
+}
+
+/// Links that [recover](recovery) the replies to their writes.
+impl Links {
+    #[inline]
+    pub(crate) fn is_recovering(&self, id: LinkId) -> bool {
+        !self.recovering.is_empty() && self.recovering.contains_key(&id)
+    }
+
+    /// Ends the connection of a link, but keeps the link if a reply log can show the outcome of its
+    /// writes. Returns whether it does.
+    pub(crate) fn begin_recovery(
+        &mut self,
+        id: LinkId,
+        why: Option<NetError>,
+        now: Instant,
+        out: &mut Out,
+    ) -> bool {
+        let Some(link) = self.get_mut(id) else { return false };
+        link.on_loss(why);
+        let Some(slot) = link.first_logged_write().filter(|_| !link.is_half_closing()) else {
+            return false;
+        };
+        let origin = link.server;
+        self.disconnect(id, out);
+        self.count_loss(origin);
+        self.suspect(origin);
+        self.recovering.insert(id, Recovery::new(origin, slot, now));
+        self.next_recovery_check = Some(now);
+        true
+    }
+
+    /// A node has not given the replies. `is_final`: it never will.
+    pub(crate) fn end_attempt(&mut self, id: LinkId, is_final: bool, now: Instant, out: &mut Out) {
+        self.disconnect(id, out);
+        let in_vain = self.server(id).filter(|_| is_final);
+        if let Some(recovery) = self.recovering.get_mut(&id) {
+            recovery.on_failure(in_vain, now);
+        }
+    }
+
+    pub(crate) fn take_recovery_check(&mut self, now: Instant) -> bool {
+        self.next_recovery_check.take_if(|at| *at <= now).is_some()
+    }
+
+    /// Lets each link without a connection ask its next node. Returns the links that have to give
+    /// up. `owner` finds the primary of a slot.
+    pub(crate) fn advance_recoveries(
+        &mut self,
+        owner: impl Fn(u16) -> Option<u32>,
+        primaries: &[u32],
+        now: Instant,
+        out: &mut Out,
+    ) -> Vec<LinkId> {
+        let (mut due, mut failed) = (Vec::new(), Vec::new());
+        for (&id, recovery) in &self.recovering {
+            match self.get(id).zip(recovery.next_node(&owner, primaries, now)) {
+                Some((link, next)) => {
+                    let is_paused = next == link.server && recovery.is_paused(now);
+                    due.extend((link.is_disconnected() && !is_paused).then_some((id, next)));
+                }
+                None => failed.push(id),
+            }
+        }
+        for (id, server) in due {
+            self.reconnect(id, server, now, out);
+        }
+        self.next_recovery_check =
+            (!self.recovering.is_empty()).then_some(now + recovery::CHECK_INTERVAL);
+        failed
+    }
+
+    fn reconnect(&mut self, id: LinkId, server: u32, now: Instant, out: &mut Out) {
+        self.count += 1;
+        let token = Token(self.count);
+        let attempt = ConnectAttempt::begin_with(self.target(server), None, self.tls, token, out);
+        self.attempts.insert(token, id);
+        if let Some(link) = self.get_mut(id) {
+            (link.server, link.state) = (server, LinkState::Connecting(attempt));
+            link.on_received(now, out);
         }
     }
 }

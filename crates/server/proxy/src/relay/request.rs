@@ -1,5 +1,6 @@
 //! A request on its way from a client to a server, and the recipient of its reply.
 
+use crate::resumption::Blocking;
 use machine::{ConnId, Instant, Span};
 use std::sync::Arc;
 use wire::command::Command;
@@ -98,6 +99,8 @@ pub(crate) struct PendingRequest {
     pub(crate) blocks: bool,
     /// It is a read that a replica may answer, unless it is retried.
     pub(crate) prefers_replica: bool,
+    /// It is a read whose reply is logged, because it must not be repeated after a later write.
+    pub(crate) may_precede_write: bool,
     /// Number of retries so far.
     pub(crate) tries: u8,
     /// How many connections a server has closed instead of answering it.
@@ -147,6 +150,7 @@ impl PendingRequest {
             dedicated: false,
             blocks: false,
             prefers_replica: false,
+            may_precede_write: false,
             tries: 0,
             closes: 0,
             skip_replies: 0,
@@ -197,8 +201,13 @@ impl PendingRequest {
         self.tries <= IMMEDIATE_REDIRECTS
     }
 
-    /// Prepares a retry. Time spent blocked at a server does not count towards the retry timeout.
-    pub(crate) fn prepare_retry(&mut self, now: Instant) {
+    /// Prepares a retry. Time spent blocked at a server does not count towards the retry timeout,
+    /// but towards the timeout of the request in `bytes`.
+    pub(crate) fn prepare_retry(&mut self, bytes: &mut Vec<u8>, now: Instant) {
+        let blocking = self.blocks.then(|| Blocking::parse(bytes)).flatten();
+        if let Some(shortened) = blocking.and_then(|own| own.shortened(now.since(self.sent))) {
+            (self.len, *bytes) = (shortened.len(), shortened);
+        }
         if now.since(self.sent) >= ACCEPTED_AFTER {
             self.since = now;
             self.tries = 0;

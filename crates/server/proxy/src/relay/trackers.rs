@@ -4,13 +4,12 @@
 //! have been lost, the client is told to discard its whole cache.
 
 use super::request::ClientId;
+use crate::client_state::INVALIDATION;
 use machine::{ConnId, Instant, Span};
 use session::{Session, Sessions, Tracking, TrackingMode};
 use std::collections::BTreeMap;
 use wire::reply::{Protocol, Reply};
 
-/// What precedes the keys in a node's invalidation.
-pub(crate) const INVALIDATION: &[u8] = b">2\r\n$10\r\ninvalidate\r\n";
 /// The pause before the lost connection of a BCAST client is opened again.
 const RECONNECT_DELAY: Span = Span::millis(100);
 

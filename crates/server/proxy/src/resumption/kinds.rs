@@ -1,14 +1,15 @@
 //! What it takes to send a request again after a failover.
 
-use crate::client_state::pins;
+use crate::client_state::{find_command, pins};
 use machine::Span;
 use wire::command::{self, Command, CommandId, flag};
 use wire::number::{parse_f64, parse_u64};
+use wire::reply_scanner::StreamScanner;
 use wire::request::{encode, find_request};
 use wire::resumable::is_plain_read;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// It may run again, unless a later write has run. Its reply is logged only on request.
     Read,
     /// It may run again, unless a later write has run. Its reply is logged.
@@ -24,6 +25,11 @@ pub(super) enum Kind {
 }
 
 impl Kind {
+    /// Whether a reply log shows if such a request may be sent again.
+    pub(crate) fn is_covered_by_log(self) -> bool {
+        matches!(self, Kind::Read | Kind::Harmless | Kind::Write)
+    }
+
     /// `None` is an unknown command.
     #[inline]
     pub(super) fn of(command: Option<&Command>) -> Kind {
@@ -41,14 +47,25 @@ impl Kind {
             Id::Multi | Id::Exec | Id::Eval | Id::Evalsha | Id::Fcall => Kind::Write,
             Id::Auth | Id::Hello => Kind::Login,
             // `Client` is an unknown subcommand, such as one that a library tries when it connects.
-            Id::Client | Id::ConfigGet | Id::ClientList | Id::ClientNoEvict | Id::Role => {
-                Kind::Harmless
-            }
+            Id::Asking
+            | Id::Client
+            | Id::ConfigGet
+            | Id::ClientList
+            | Id::ClientNoEvict
+            | Id::Role => Kind::Harmless,
             _ if command.id == Id::ClientId || pins(command) => Kind::Binding,
             _ if command.flags.has(flag::ADMIN) => Kind::Unrepeatable,
             _ => Kind::Harmless,
         }
     }
+}
+
+/// The kind of each of several encoded requests.
+pub(crate) fn kinds_of(mut requests: &[u8]) -> impl Iterator<Item = Kind> {
+    std::iter::from_fn(move || {
+        let len = StreamScanner::default().advance(requests).ok()??;
+        Some(Kind::of(find_command(requests.split_off(..len)?)))
+    })
 }
 
 /// Whether a command may leave its client waiting for any length of time.
@@ -58,7 +75,7 @@ pub(super) fn may_block(command: &Command) -> bool {
 }
 
 /// A request that has a timeout.
-pub(super) struct Blocking<'r> {
+pub(crate) struct Blocking<'r> {
     id: CommandId,
     words: Vec<&'r [u8]>,
     /// The index of the timeout among the words.
@@ -66,7 +83,7 @@ pub(super) struct Blocking<'r> {
 }
 
 impl<'r> Blocking<'r> {
-    pub(super) fn parse(request: &'r [u8]) -> Option<Self> {
+    pub(crate) fn parse(request: &'r [u8]) -> Option<Self> {
         use CommandId as Id;
         let mut spans = Vec::new();
         find_request(request, 0, &mut spans)?;
@@ -87,7 +104,7 @@ impl<'r> Blocking<'r> {
     }
 
     /// The request with the time that is left after `elapsed`, unless it waits without a limit.
-    pub(super) fn shortened(&self, elapsed: Span) -> Option<Vec<u8>> {
+    pub(crate) fn shortened(&self, elapsed: Span) -> Option<Vec<u8>> {
         use CommandId as Id;
         let in_millis = matches!(self.id, Id::Xread | Id::Xreadgroup | Id::Wait | Id::Waitaof);
         let word = self.words[self.timeout];

@@ -1,5 +1,6 @@
 //! The relay between clients and scripted mock servers, on virtual time.
 
+mod exactly_once;
 mod pool_migration;
 mod pools;
 mod requests;

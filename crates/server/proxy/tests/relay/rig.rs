@@ -112,8 +112,23 @@ pub(crate) struct Rig {
 impl Rig {
     /// A relay for a cluster in which server 1 owns all slots.
     pub(crate) fn cluster() -> Self {
+        Rig::of_cluster(false)
+    }
+
+    /// The same for a deployment, whose nodes open the reply log 7.
+    pub(crate) fn deployment() -> Self {
+        let rig = Rig::of_cluster(true);
+        for server in 1..=3 {
+            rig.answers(server, "DEPLOYMENT REPLIES OPEN", ":7");
+            rig.answers(server, "holdfast:notice", "");
+        }
+        rig
+    }
+
+    fn of_cluster(is_deployment: bool) -> Self {
         let nodes = [1, 2].map(|port| Target { host: "127.0.0.1".into(), port }).to_vec();
-        let rig = Rig::new(BackendConfig::Cluster(Seeds { nodes, credentials: None }));
+        let rig =
+            Rig::new(BackendConfig::Cluster(Seeds { nodes, credentials: None, is_deployment }));
         rig.owner(1);
         rig
     }

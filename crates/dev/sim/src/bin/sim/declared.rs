@@ -37,6 +37,7 @@ pub(crate) fn run(seed: u64, mode: Mode) -> (String, World, Outcome<RunStats>) {
         Mode::Operator => Plan::with_operator(seed),
         Mode::SickHosts => Plan::with_sick_host(seed),
         Mode::ExactlyOnce => Plan::with_failovers(seed),
+        Mode::ExactlyOnceCluster => Plan::with_cluster_failovers(seed),
         _ => Plan::new(seed),
     };
     let mut site = Site::new(&plan);

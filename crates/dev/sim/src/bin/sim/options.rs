@@ -21,6 +21,8 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --operator       the same, with an operator who recovers lost majorities and makes mistakes
   --sick-hosts     the same, with one host whose disk or network works badly
   --exactly-once   a replica set whose primaries fail behind a proxy that stays up
+  --exactly-once-cluster
+                   the same for a cluster, also while its slots migrate
   --lossless       with lossless mode, checking linearizability; combines with the above
   --replication    with --lossless: a primary and its replicas, without Sentinels
   --mixed          different settings per node, reused addresses, restarts on full disks and WAIT;
@@ -48,7 +50,9 @@ pub(crate) enum Mode {
     Operator,
     /// The same, with a sick host.
     SickHosts,
+    /// Failovers behind the proxy port of a replica set, or of a cluster.
     ExactlyOnce,
+    ExactlyOnceCluster,
     /// Clusters under faults, with pub/sub and caching clients.
     PubSub,
     /// Clusters under faults, with atomic slot migration.
@@ -65,11 +69,12 @@ pub(crate) enum Mode {
 }
 
 /// The option that selects each mode but the default.
-pub(crate) const MODES: [(&str, Mode); 11] = [
+pub(crate) const MODES: [(&str, Mode); 12] = [
     ("--deployments", Mode::Deployments),
     ("--operator", Mode::Operator),
     ("--sick-hosts", Mode::SickHosts),
     ("--exactly-once", Mode::ExactlyOnce),
+    ("--exactly-once-cluster", Mode::ExactlyOnceCluster),
     ("--pubsub", Mode::PubSub),
     ("--migrations", Mode::Migrations),
     ("--outages", Mode::Outages),
@@ -141,7 +146,9 @@ impl Options {
             Mode::Outages if mixed => Err("--mixed does not combine with --outages"),
             Mode::Deployments if mixed || lossless => Err("--deployments combines with no mode"),
             Mode::Operator if mixed || lossless => Err("--operator combines with no mode"),
-            Mode::ExactlyOnce if mixed || lossless => Err("--exactly-once combines with no mode"),
+            Mode::ExactlyOnce | Mode::ExactlyOnceCluster if mixed || lossless => {
+                Err("--exactly-once combines with no mode")
+            }
             Mode::SickHosts if mixed || lossless => Err("--sick-hosts combines with no mode"),
             _ => Ok(()),
         }?;

@@ -56,7 +56,7 @@ impl Deployment {
 
 fn relay(nodes: Vec<Target>) -> Relay {
     let on = ListenOn::Tcp(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PROXY_PORT));
-    let servers = BackendConfig::Cluster(Seeds { nodes, credentials: None });
+    let servers = BackendConfig::Cluster(Seeds { nodes, ..Seeds::default() });
     let front = Frontend::new(vec![(on, true)], 511, servers);
     Relay::new(RelaySetup {
         frontends: vec![front],

@@ -126,7 +126,11 @@ fn run_seed(
     Variant { mode, lossless, mixed }: Variant,
 ) -> (String, World, Outcome<RunStats>) {
     let (plan, (world, outcome)) = match mode {
-        Mode::Deployments | Mode::Operator | Mode::SickHosts | Mode::ExactlyOnce => {
+        Mode::Deployments
+        | Mode::Operator
+        | Mode::SickHosts
+        | Mode::ExactlyOnce
+        | Mode::ExactlyOnceCluster => {
             return declared::run(seed, mode);
         }
         Mode::Outages => {

@@ -15,7 +15,7 @@ const HANDSHAKE: u32 = NOSCRIPT | NO_MULTI | LOADING | STALE | ALLOW_BUSY;
 /// A proxy sends this command as any user. The command itself requires authentication.
 const REPLY_LOG: u32 = NOSCRIPT | NO_MULTI | NO_AUTH | MAY_REPLICATE | SKIP_MONITOR;
 
-pub(super) static ROWS: [Command; 105] = [
+pub(super) static ROWS: [Command; 106] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE).about("6.0.0", "", "Commands about access rules."),
     command(Id::AclCat, "cat", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Lists the command categories, or the commands of one.")
@@ -176,6 +176,10 @@ pub(super) static ROWS: [Command; 105] = [
         .within(Id::Deployment),
     command(Id::DeploymentReport, "report", -2, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("7.2.4", "O(N)", "Describes this server to the deployment's manager.")
+        .within(Id::Deployment)
+        .tips(&["nondeterministic_output"]),
+    command(Id::DeploymentRoute, "route", 2, HANDSHAKE | NO_AUTH | SKIP_MONITOR, NONE)
+        .about("7.2.4", "O(N)", "Tells a standalone proxy the topology and the primary.")
         .within(Id::Deployment)
         .tips(&["nondeterministic_output"]),
     command(

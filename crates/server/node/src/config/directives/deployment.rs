@@ -3,6 +3,7 @@
 use super::super::deployment::{host, name, peers};
 use super::super::directive::{Directive, INT, supported};
 use super::super::kind::Kind;
+use super::super::validators::maintenance_address;
 
 /// Deployments.
 pub(super) const ROWS: &[Directive] = &[
@@ -14,6 +15,13 @@ pub(super) const ROWS: &[Directive] = &[
     supported("deployment-replicas", Kind::Int(1, 15), "2", slot!(deployment.replicas)),
     supported("deployment-shards", Kind::Int(1, 500), "1", slot!(deployment.shards)),
     supported("deployment-witness-only", Kind::Bool, "no", slot!(deployment.is_witness_only)),
+    supported("proxy-drain-timeout", Kind::Int(0, 3600), "6", slot!(process.drain_timeout)),
+    supported(
+        "proxy-maintenance-address",
+        Kind::Special(maintenance_address),
+        "",
+        slot!(process.maintenance_address),
+    ),
     supported("proxy-read-port", Kind::Int(0, 65535), "0", slot!(cluster.ports.proxy_read)).fixed(),
     supported("standby", Kind::Bool, "no", slot!(clients.standby)),
 ];

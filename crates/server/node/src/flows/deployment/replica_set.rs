@@ -22,6 +22,7 @@ const HANDOVER_TIMEOUT_MS: &[u8] = b"800";
 struct Primary {
     id: NodeId,
     address: Address,
+    term: u64,
     /// It has reported that it is serving, and not just been named by a record.
     is_serving: bool,
 }
@@ -65,7 +66,9 @@ impl Node {
         let report = serving.or_else(|| members.find(|member| member.node == *id));
         let reported_address = report.and_then(|report| report.address.as_ref());
         let address = reported_address.or(recorded.map(|identity| &identity.address))?.clone();
-        Some(Primary { id: NodeId::parse(id.as_bytes())?, address, is_serving: serving.is_some() })
+        let term = serving.map(|member| member.term).or(record.map(|record| record.term.number))?;
+        let id = NodeId::parse(id.as_bytes())?;
+        Some(Primary { id, address, term, is_serving: serving.is_some() })
     }
 
     /// The current primary, unless it is this server.
@@ -76,7 +79,7 @@ impl Node {
     /// Makes a server that has a copy replicate from the primary. `is_replaced`: the witnesses
     /// report that the record's primary holds the lease.
     pub(crate) fn follow_replica_set(&mut self, is_replaced: bool, now: Now, out: &mut Out) {
-        let Some(Primary { id, address, is_serving }) = self.other_primary(now.mono) else {
+        let Some(Primary { id, address, is_serving, .. }) = self.other_primary(now.mono) else {
             return;
         };
         let is_idle = self.lossless.protocol().electing().is_none()
@@ -175,6 +178,12 @@ impl Node {
         replicas.min_by_key(distance).map(|(address, _)| address.target())
     }
 
+    /// Where this server's proxy port leads, and that primary's term.
+    pub(crate) fn routed_primary(&self, now: Instant) -> Option<(Address, u64)> {
+        let address = self.primary_for_clients(now).filter(|_| self.clustering.is_none())?;
+        Some((address, self.current_primary(now).map_or(0, |primary| primary.term)))
+    }
+
     fn primary_for_clients(&self, now: Instant) -> Option<Address> {
         if self.is_superseded() {
             None
@@ -250,8 +259,10 @@ impl Node {
 
     fn disconnect_all(&mut self, clients: Vec<ConnId>, out: &mut Out) {
         for conn in clients {
-            if let Some(session) = self.sessions.get_mut(conn) {
-                retire(session);
+            match self.sessions.get_mut(conn) {
+                Some(session) if session.waiting.is_for(Awaited::Proxy) => continue,
+                Some(session) => retire(session),
+                None => {}
             }
             // Job workers reconnect after a disconnect, but exit after an error.
             self.blocking.forget(conn);

@@ -124,7 +124,10 @@ impl Node {
     fn has_handed_over(&mut self, now: Now) -> bool {
         let since = self.shutdown.on_replaced(now.mono);
         if self.clustering.is_some() {
-            return self.primary_link.is_up() && now.mono.since(since) >= REDIRECT_TIME;
+            let waited = now.mono.since(since);
+            // The successor has stopped too.
+            let is_alone = self.primary_link.link().is_none() && waited >= RESPONSE_TIMEOUT;
+            return is_alone || self.primary_link.is_up() && waited >= REDIRECT_TIME;
         }
         // Writers wait until they are disconnected, instead of getting READONLY.
         self.pause.hold(hold::SHUTDOWN, true);

@@ -6,7 +6,7 @@ use crate::relay::links::Links;
 use crate::relay::login::{Login, LoginId, Logins};
 use crate::relay::merge::is_error;
 use crate::relay::request::{PendingRequest, Recipient};
-use connector::{SlotMap, Target};
+use connector::{DeploymentMap, ShardRoute, SlotMap, Target};
 use machine::{Address, Instant, Level, Out, Span};
 use std::collections::BTreeMap;
 use wire::request::encode;
@@ -95,6 +95,7 @@ impl Cluster {
     pub(crate) fn set_own_map(&mut self, map: &SlotMap, node: Address, links: &mut Links) {
         self.own_map = Some(map.reply.clone());
         links.set_own_node(map, &self.seeds.nodes, node);
+        links.set_logs_replies(map.deployment.is_some());
         match map.deployment.as_ref().zip(self.seeds.nodes.first()) {
             Some((map, seed)) => {
                 self.deployment.get_or_insert_default().update(map, (self.front, &seed.host), links)
@@ -175,7 +176,15 @@ impl Cluster {
         out: &mut Out,
     ) {
         let ranges = read(reply, links.target(server)).unwrap_or_default();
-        let with_index = |(first, last, node)| (first, last, links.server_index(&node, self.front));
+        if self.seeds.is_deployment && !ranges.is_empty() {
+            let shards = ranges.iter().map(|(_, _, shard)| shard.clone()).collect();
+            let map = DeploymentMap { shards, forwards_passwords: true };
+            self.deployment.get_or_insert_default().update(&map, (self.front, ""), links);
+            links.set_logs_replies(true);
+        }
+        let with_index = |(first, last, shard): SlotRange| {
+            (first, last, links.server_index(&shard.primary, self.front))
+        };
         let ranges: Vec<_> = ranges.into_iter().map(with_index).collect();
         if !ranges.is_empty() {
             return self.set_slots(&ranges, now);
@@ -230,27 +239,34 @@ impl Cluster {
     }
 }
 
-/// Parses a CLUSTER SLOTS reply into ranges and primaries. An empty host means that of `asked`.
-fn read(reply: &[u8], asked: &Target) -> Option<Vec<(u16, u16, Target)>> {
+/// The first and the last slot of a range, and its nodes.
+type SlotRange = (u16, u16, ShardRoute);
+
+/// Parses a CLUSTER SLOTS reply. An empty host means that of `asked`.
+fn read(reply: &[u8], asked: &Target) -> Option<Vec<SlotRange>> {
     let (value, _) = value::decode(reply).ok()??;
     let Value::Array(ranges) = value.unattributed() else { return None };
     ranges.iter().map(|range| read_range(range, asked)).collect()
 }
 
-fn read_range(range: &Value, asked: &Target) -> Option<(u16, u16, Target)> {
+fn read_range(range: &Value, asked: &Target) -> Option<SlotRange> {
     let Value::Array(parts) = range else { return None };
-    let [Value::Integer(first), Value::Integer(last), Value::Array(primary), ..] = &parts[..]
-    else {
+    let [Value::Integer(first), Value::Integer(last), primary, replicas @ ..] = &parts[..] else {
         return None;
     };
-    let [host, Value::Integer(port), ..] = &primary[..] else { return None };
+    let slot = |slot: i64| u16::try_from(slot).ok().filter(|slot| usize::from(*slot) < SLOTS);
+    let (first, last, primary) = (slot(*first)?, slot(*last)?, read_node(primary, asked)?);
+    let replicas = replicas.iter().filter_map(|node| read_node(node, asked)).collect();
+    (first <= last).then_some((first, last, ShardRoute { primary, is_failing: false, replicas }))
+}
+
+fn read_node(node: &Value, asked: &Target) -> Option<Target> {
+    let [host, Value::Integer(port), ..] = node.items() else { return None };
     let host = match host.as_bytes() {
         None | Some(b"") => asked.host.clone(),
         Some(host) => String::from_utf8(host.to_vec()).ok()?,
     };
-    let slot = |slot: i64| u16::try_from(slot).ok().filter(|slot| usize::from(*slot) < SLOTS);
-    let (first, last) = (slot(*first)?, slot(*last)?);
-    (first <= last).then_some((first, last, Target { host, port: u16::try_from(*port).ok()? }))
+    Some(Target { host, port: u16::try_from(*port).ok()? })
 }
 
 /// An error reply that calls for a retry.
@@ -268,7 +284,7 @@ pub(crate) enum Redirect {
 pub(crate) const DISCARDED: &str = "-EXECABORT Transaction discarded because of: ";
 
 /// Transient errors. They must match exactly: a script may return a similar error after writing.
-const TRANSIENT_ERRORS: [&str; 13] = [
+const TRANSIENT_ERRORS: [&str; 15] = [
     wire::proxied::NOT_IN_SYNC,
     wire::proxied::UNVERIFIED_USERS,
     "TRYAGAIN Multiple keys request during rehashing of slot",
@@ -280,6 +296,11 @@ const TRANSIENT_ERRORS: [&str; 13] = [
     "LOADING this primary does not know yet whether its data is current",
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
     "READONLY You can't write against a read only replica.",
+    "ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 if a \
+     replica is configured to be writable (which is not the default) writes to replicas are just \
+     local and are not propagated.",
+    "ERR WAITAOF cannot be used with replica instances. Please also note that writes to replicas \
+     are just local and are not propagated.",
     "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
     // Redis 7.0 also returns this when the key has been migrated.
     "UNBLOCKED the stream key no longer exists",
@@ -323,7 +344,9 @@ mod tests {
             *3\r\n:5461\r\n:16383\r\n*3\r\n$0\r\n\r\n:7003\r\n$2\r\nid\r\n";
         let ranges = read(reply, &asked).expect("ranges");
         let (first, second) = (target("10.0.0.1", 7001), target("10.0.0.9", 7003));
-        assert_eq!(ranges, [(0, 5460, first), (5461, 16383, second)]);
+        let shard = |primary, replicas| ShardRoute { primary, is_failing: false, replicas };
+        let first = shard(first, vec![target("10.0.0.2", 7002)]);
+        assert_eq!(ranges, [(0, 5460, first), (5461, 16383, shard(second, Vec::new()))]);
         assert_eq!(read(b"*1\r\n*3\r\n:0\r\n:16384\r\n*2\r\n$1\r\na\r\n:1\r\n", &asked), None);
         assert_eq!(read(b"-NOAUTH no\r\n", &asked), None);
     }
@@ -345,7 +368,7 @@ mod tests {
 
     #[test]
     fn only_one_slot_map_refresh_runs_at_a_time() {
-        let seeds = Seeds { nodes: vec![target("a", 1)], credentials: None };
+        let seeds = Seeds { nodes: vec![target("a", 1)], ..Seeds::default() };
         let mut cluster = Cluster::new(&seeds, 0);
         let at = |millis| Instant(0) + Span::millis(millis);
         assert!(cluster.start_refresh(at(0)));

@@ -19,7 +19,7 @@ pub(crate) struct Deployment {
 }
 
 impl Deployment {
-    /// Applies the map of the proxy's own node, whose host is that of an endpoint without one.
+    /// Applies the map of a node, whose host is that of an endpoint without one.
     pub(super) fn update(
         &mut self,
         map: &DeploymentMap,
@@ -43,6 +43,10 @@ impl Deployment {
     /// Whether a node has to check the password of the default user too.
     pub(crate) fn forwards_passwords(&self) -> bool {
         self.forwards_passwords
+    }
+
+    pub(super) fn primaries(&self) -> impl Iterator<Item = u32> {
+        self.replicas.keys().copied()
     }
 
     pub(crate) fn is_failing(&self, primary: u32) -> bool {

@@ -117,7 +117,7 @@ impl PoolState {
             Some(_) => counts.server_err += 1,
         }
         // A server may close an idle connection, and that of a request that is too large.
-        if !link.is_ready() || link.pending().front().is_some_and(|request| !request.is_large()) {
+        if !link.was_ready() || link.pending().front().is_some_and(|request| !request.is_large()) {
             self.failed(link.server, now, out);
         }
     }

@@ -31,8 +31,14 @@ pub(crate) struct Client {
     pub(crate) reads_replicas: bool,
     /// Its only unanswered request blocks, on connections that are lent for it.
     pub(crate) is_blocked: bool,
+    /// The replies to its reads are logged, because it pipelines writes behind reads.
+    pub(crate) logs_reads: bool,
+    /// It may have an unanswered read whose reply is not logged.
+    pub(super) has_unlogged_reads: bool,
     /// Invalidations that must not overtake the replies which they may concern.
     pub(crate) invalidations: Vec<u8>,
+    /// When it was last told to move.
+    pub(crate) notified_at: Option<Instant>,
     /// The last reply is a protocol error.
     pub(crate) has_protocol_error: bool,
     /// Maximum number of unanswered requests.
@@ -101,7 +107,10 @@ impl Client {
             is_probed: false,
             reads_replicas: false,
             is_blocked: false,
+            logs_reads: false,
+            has_unlogged_reads: false,
             invalidations: Vec::new(),
+            notified_at: None,
             has_protocol_error: false,
             window: INITIAL_WINDOW,
             version: 0,
@@ -127,6 +136,19 @@ impl Client {
     #[inline]
     pub(crate) fn wait_for_replies(&mut self) {
         self.waits |= !self.replies.is_empty();
+    }
+
+    /// Whether a request may be sent to a deployment now. A write must not overtake a read whose
+    /// reply is not logged, because a failover might then repeat that read after the write.
+    #[inline]
+    pub(crate) fn may_send(&mut self, writes: bool) -> bool {
+        if !writes {
+            self.has_unlogged_reads |= !self.logs_reads;
+            return true;
+        }
+        let must_wait = std::mem::take(&mut self.has_unlogged_reads) && !self.is_answered();
+        self.logs_reads |= must_wait;
+        !must_wait
     }
 
     /// Changes the login with which the client's requests are sent.

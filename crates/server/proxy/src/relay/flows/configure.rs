@@ -106,8 +106,10 @@ impl Relay {
         self.frontends.set_limits(to, max_clients, pool.listen.filter_commands);
         if let Some(cluster) = self.backends[to].cluster_mut() {
             let credentials = Login::of_pool(pool).credentials;
-            cluster
-                .set_seeds(Seeds { nodes: pool.cluster.clone(), credentials }, self.links.logins());
+            cluster.set_seeds(
+                Seeds { nodes: pool.cluster.clone(), credentials, is_deployment: false },
+                self.links.logins(),
+            );
         }
         if pool.servers.is_empty() {
             self.migrations.finish(front, out);

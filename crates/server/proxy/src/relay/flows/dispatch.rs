@@ -69,7 +69,9 @@ impl Relay {
             }
         };
         cx.session.activity.last = Some(spec.id);
-        if !self.choose_replica(Some(spec), cx) {
+        if spec.id == CommandId::Client && self.set_notifications(args, cx) {
+            return true;
+        } else if !self.choose_replica(Some(spec), cx) {
             return false;
         } else if spec.id == CommandId::HimportSet
             && let Some(is_taken) = self.import_hash(args, cx)

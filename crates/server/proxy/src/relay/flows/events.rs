@@ -7,7 +7,7 @@ use crate::relay::links::Link;
 use crate::relay::login::Login;
 use crate::relay::probes::Probes;
 use crate::relay::statistics::STATS_PORT;
-use connector::SlotMap;
+use connector::{KeepClients, MoveClients, SlotMap};
 use machine::{Action, Address, AnyMessage, CloseReason, ConnId, Detail, Event, Instant};
 use machine::{Level, Machine, Now, Out, Peer, Status, Token};
 use session::{Admission, gate};
@@ -16,6 +16,9 @@ impl Machine for Relay {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         match event {
             Event::Received { conn, bytes } => match self.links.at(conn) {
+                Some(link) if self.links.is_recovering(link) => {
+                    self.recovery_replies(link, bytes, now, out)
+                }
                 Some(link) => self.replies(link, bytes, now, out),
                 None => self.requests(conn, bytes, now, out),
             },
@@ -55,11 +58,8 @@ impl Machine for Relay {
                 out.act(Action::Exit { status: 1 });
             }
             Event::ListenFailed { token, why } => self.frontends.listen_failed(token, why, out),
-            Event::Message { from, message } => self.on_message(from, message, now.mono, out),
-            Event::Signal(_) => {
-                self.shutdown.begin(now.mono);
-                self.shutdown.exit_soon(now.mono);
-            }
+            Event::Message { from, message } => self.on_message(from, message, now, out),
+            Event::Signal(_) => self.shutdown.on_signal(now),
             Event::Wake => self.wake(now, out),
             Event::TurnEnd { .. } => {
                 self.advance_migrations(now, out);
@@ -84,6 +84,7 @@ impl Machine for Relay {
         if detail == Detail::Statistics {
             status.field("proxy_clients", self.clients.sessions().len());
             status.field("proxy_connections_received", self.clients.sessions().last_id());
+            self.outcomes.report(&mut status);
             for front in self.backends.fronts() {
                 self.backends[front].report(&mut status);
             }
@@ -119,6 +120,8 @@ impl Relay {
 
     /// Runs the timers that are due.
     fn wake(&mut self, now: Now, out: &mut Out) {
+        self.advance_maintenance(now.mono, out);
+        self.advance_recoveries(now, out);
         self.run_retries(now, out);
         while let Some(client) = self.deferred.pop_due(now.mono) {
             if self.clients.get(client).is_some() {
@@ -134,9 +137,13 @@ impl Relay {
         }
     }
 
-    fn on_message(&mut self, from: Address, message: AnyMessage, now: Instant, out: &mut Out) {
+    fn on_message(&mut self, from: Address, message: AnyMessage, now: Now, out: &mut Out) {
         if message.is::<CloseClients>() {
-            return self.shutdown.begin(now);
+            return self.shutdown.begin(now.mono);
+        } else if message.is::<KeepClients>() {
+            self.shutdown.keep_clients();
+        } else if let Some(request) = message.downcast_ref::<MoveClients>() {
+            self.shutdown.move_clients(request.clone(), from, now);
         } else if let Some(admission) = message.downcast_ref::<Admission>() {
             self.frontends.set_admission(admission);
         } else if let Some(transport) = message.downcast_ref() {
@@ -144,7 +151,7 @@ impl Relay {
         } else if let Some(map) = message.downcast_ref::<SlotMap>() {
             if let Some(cluster) = self.backends[0].cluster_mut() {
                 cluster.set_own_map(map, from, &mut self.links);
-                cluster.refresh(&mut self.links, now, out);
+                cluster.refresh(&mut self.links, now.mono, out);
             }
         } else {
             if let Ok(settings) = message.downcast::<Result<Vec<Frontend>, String>>() {

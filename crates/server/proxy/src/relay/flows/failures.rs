@@ -3,9 +3,11 @@
 use super::Relay;
 use super::redirect::OUTCOME_UNKNOWN;
 use crate::relay::backends::{Silence, Verdict};
-use crate::relay::links::{LinkId, LostRequest};
+use crate::relay::links::{Link, LinkId, LostRequest};
+use crate::relay::login::LoginId;
 use crate::relay::request::{PendingRequest, Recipient, RequestId};
 use crate::relay::retries::{Cause, Retry};
+use crate::resumption::{Kind, kinds_of};
 use machine::{NetError, Now, Out, Span};
 use wire::command::CommandId;
 
@@ -21,17 +23,48 @@ const SUBSCRIBER_TIMEOUT: Span = Span::secs(5);
 /// The same for a node that is no longer a primary.
 const REPLACED_TIMEOUT: Span = Span::millis(500);
 
+/// What is known about the writes that a lost link has sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// Nothing, except for the error with which the connection has ended.
+    Unknown(Option<NetError>),
+    /// Its reply log shows that they have not run, and never will.
+    NotRun,
+}
+
 impl Relay {
-    /// Handles a failed or closed server connection: retries or fails its pending requests.
+    /// Handles a failed or closed server connection.
     pub(super) fn lost(&mut self, id: LinkId, why: Option<NetError>, now: Now, out: &mut Out) {
-        let Some(link) = self.links.remove(id, out) else { return };
-        self.links.count_loss(link.server);
+        if self.links.is_recovering(id) {
+            self.links.end_attempt(id, false, now.mono, out);
+        } else if !self.links.begin_recovery(id, why, now.mono, out) {
+            return self.end_link(id, Outcome::Unknown(why), now, out);
+        }
+        let Some(link) = self.links.get(id) else { return };
+        self.backends[link.front].lost(link, why, now, out);
+        // No further request of these clients may overtake those of the link.
+        for pending in link.pending() {
+            if let Recipient::Client(request) = pending.recipient
+                && let Some(client) = self.clients.get(request.client)
+            {
+                client.waits = true;
+            }
+        }
+    }
+
+    /// Removes a lost link, and retries or fails its pending requests.
+    pub(super) fn end_link(&mut self, id: LinkId, outcome: Outcome, now: Now, out: &mut Out) {
+        let has_recovered = self.links.is_recovering(id);
+        let Some(mut link) = self.links.remove(id, out) else { return };
+        if !has_recovered {
+            self.links.count_loss(link.server);
+        }
         if let Some(owner) = link.owner()
             && let Some(client) = self.clients.at(owner.conn)
         {
             client.dedicated.take_if(|own| *own == id);
             client.pubsub_links.retain(|own| *own != id);
-            if link.subscriber().is_some() && !link.is_ready() {
+            if link.subscriber().is_some() && !link.was_ready() {
                 return self.defer_held(owner.conn, now, out);
             }
             if link.subscriber().is_some() || link.is_half_closing() {
@@ -41,37 +74,56 @@ impl Relay {
         }
         let (front, login) = (link.front, link.login);
         let is_cluster = self.backends[front].is_cluster();
-        if is_cluster && link.is_ready() {
-            self.links.suspect(link.server);
+        let why = if let Outcome::Unknown(why) = outcome { why } else { None };
+        if !has_recovered {
+            if is_cluster && link.was_ready() {
+                self.links.suspect(link.server);
+            }
+            self.backends[front].lost(&link, why, now, out);
         }
         let error = match why.filter(|_| !is_cluster) {
             Some(why) => format!("-ERR {why}\r\n").into_bytes(),
             None => OUTCOME_UNKNOWN.to_vec(),
         };
-        self.backends[front].lost(&link, why, now, out);
-        for LostRequest { pending, bytes, is_in_doubt, is_cause } in link.into_lost(why, now.mono) {
-            match pending.recipient {
-                Recipient::Client(id) if !is_in_doubt => {
-                    let mut retry =
-                        Retry { id, cause: Cause::Unanswered, front, login, pending, bytes };
-                    if self.abort_watching_exec(&retry, now, out) {
-                        continue;
-                    }
-                    if is_cause {
-                        self.deliver(id, CLOSED_REPEATEDLY, now, out);
-                    } else if !is_cluster {
-                        self.deliver(id, &error, now, out);
-                    } else if let Some(client) = self.clients.get(id.client) {
-                        client.waits = true;
-                        retry.strip_asking(self.frontends.renames(front));
-                        self.retries.add(retry, &mut self.backends, now.mono);
-                    }
+        while let Some(mut request) = link.take_lost(now.mono) {
+            request.is_in_doubt &= outcome != Outcome::NotRun
+                || !kinds_of(&request.bytes).all(Kind::is_covered_by_log);
+            self.retry_or_fail((id, front, login), request, &error, now, out);
+        }
+    }
+
+    /// Retries a request of a lost link, or answers it with `error` if it must not run again.
+    pub(super) fn retry_or_fail(
+        &mut self,
+        (link, front, login): (LinkId, u16, LoginId),
+        LostRequest { pending, bytes, is_in_doubt, is_cause }: LostRequest,
+        error: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) {
+        let is_cluster = self.backends[front].is_cluster();
+        self.outcomes.unknown += u64::from(is_in_doubt);
+        match pending.recipient {
+            Recipient::Client(id) if !is_in_doubt => {
+                let mut retry =
+                    Retry { id, cause: Cause::Unanswered, front, login, pending, bytes };
+                if self.abort_watching_exec(&retry, now, out) {
+                    return;
                 }
-                Recipient::Auth(request_id) | Recipient::Lookup(request_id) if is_cluster => {
-                    self.retry_query(request_id, now, out);
+                if is_cause {
+                    self.deliver(id, CLOSED_REPEATEDLY, now, out);
+                } else if !is_cluster {
+                    self.deliver(id, error, now, out);
+                } else if let Some(client) = self.clients.get(id.client) {
+                    client.waits = true;
+                    retry.strip_asking(self.frontends.renames(front));
+                    self.retries.add(retry, &mut self.backends, now.mono);
                 }
-                recipient => self.route_reply(recipient, id, Err(&error), now, out),
             }
+            Recipient::Auth(request_id) | Recipient::Lookup(request_id) if is_cluster => {
+                self.retry_query(request_id, now, out);
+            }
+            recipient => self.route_reply(recipient, link, Err(error), now, out),
         }
     }
 
@@ -92,6 +144,7 @@ impl Relay {
             return;
         }
         self.check_subscribers(now, out);
+        self.close_outdated_links(out);
         let waiting = self.links.iter().filter_map(|(id, link)| {
             let wait = now.mono.since(link.silent_since()?);
             let &PendingRequest { blocks, prefers_replica, .. } = link.pending().front()?;
@@ -113,6 +166,19 @@ impl Relay {
                 Verdict::TimedOut => self.lost(id, Some(NetError::TimedOut), now, out),
             }
         }
+    }
+
+    /// Closes the unused links whose reply log is on a former primary. Its host may have died
+    /// without closing them. If it became the primary again, it would no longer have those logs.
+    fn close_outdated_links(&mut self, out: &mut Out) {
+        let is_outdated = |link: &Link| {
+            link.has_log()
+                && link.pending().is_empty()
+                && link.owner().is_none()
+                && self.backends[link.front].is_primary(link.server) == Some(false)
+        };
+        let outdated = self.links.iter().filter(|(_, link)| is_outdated(link)).map(|(id, _)| id);
+        self.links.close(outdated.collect::<Vec<_>>(), out);
     }
 
     /// Disconnects the subscribers whose cluster node has gone silent. They send no requests, so

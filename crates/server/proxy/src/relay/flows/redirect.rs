@@ -76,6 +76,7 @@ impl Relay {
         }
         self.backends[retry.front].refresh_soon(now.mono);
         let Cause::Unverified(error) = retry.cause else { return };
+        self.outcomes.unknown += u64::from(reply.is_empty());
         self.deliver(id, if reply.is_empty() { OUTCOME_UNKNOWN } else { &error }, now, out);
     }
 
@@ -87,7 +88,7 @@ impl Relay {
         self.links.finish_request(from, now);
         // Requests pipelined after it are redirected too, in order; no new ones may overtake them.
         self.clients.get(id.client)?.waits = true;
-        retry.pending.prepare_retry(now);
+        retry.pending.prepare_retry(&mut retry.bytes, now);
         retry.pending.tries = retry.pending.tries.saturating_add(1);
         Some(retry)
     }

@@ -1,11 +1,11 @@
 //! Reads what servers send: replies to handshakes and to requests, and pub/sub messages.
 
 use super::Relay;
-use crate::relay::backends::cluster::DISCARDED;
+use crate::client_state::INVALIDATION;
+use crate::relay::backends::cluster::{self, DISCARDED};
 use crate::relay::links::{Link, LinkId, Skipped, SubscriptionReply};
 use crate::relay::merge::{is_denial, is_error};
 use crate::relay::request::{ClientId, Recipient};
-use crate::relay::trackers::INVALIDATION;
 use connector::Target;
 use machine::{Level, Now, Out};
 use session::gate;
@@ -18,6 +18,11 @@ const POOL_REFUSED: &[u8] =
     b"-NOAUTH Authentication required: the servers refuse the pool's redis_auth\r\n";
 /// A subscriber with more unread output than this, in bytes, is disconnected.
 const MAX_OUTPUT: usize = 32 << 20;
+
+/// Whether a reply refuses a login. The proxy may get its password before the servers do.
+pub(super) fn is_handshake_error(reply: &[u8]) -> bool {
+    is_error(reply) && !reply.starts_with(b"-ERR AUTH <password> called without any password")
+}
 
 impl Relay {
     /// Delivers every complete reply in a server's input.
@@ -34,6 +39,10 @@ impl Relay {
                     at += link.request_large_reply(&bytes[at..], out).unwrap_or(0);
                     break;
                 }
+                Ok(Some(len)) if link.awaits_log() && bytes[at] != b'>' => {
+                    self.log_opened(id, &bytes[at..at + len], now, out);
+                    at += len;
+                }
                 Ok(Some(_)) if link.has_only_unsent_requests() && bytes[at] != b'>' => {
                     self.protocol_error(id, &"a reply to no request", now, out);
                 }
@@ -47,6 +56,19 @@ impl Relay {
         }
         self.clients.flush(out);
         out.consumed(at);
+    }
+
+    /// A node has answered the request for a reply log. If it cannot serve yet, the requests that
+    /// have waited are retried, so that none of them runs without a log.
+    #[cold]
+    fn log_opened(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
+        let asked = self.links.server(id).map(|server| self.links.target(server));
+        if asked.is_some_and(|asked| cluster::redirect(reply, asked).is_some()) {
+            self.clients.flush(out);
+            self.lost(id, None, now, out);
+        } else if let Some(link) = self.links.get_mut(id) {
+            link.on_log_opened(reply, out);
+        }
     }
 
     #[cold]
@@ -84,7 +106,7 @@ impl Relay {
     }
 
     #[inline]
-    fn reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
+    pub(super) fn reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
         if link.is_in_handshake() {
             return self.handshake_reply(id, reply, now, out);
@@ -176,9 +198,7 @@ impl Relay {
 
     #[cold]
     fn handshake_reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
-        // The proxy may get its password before the servers do.
-        let needs_none = reply.starts_with(b"-ERR AUTH <password> called without any password");
-        if !is_error(reply) || needs_none || self.links.get(id).is_some_and(Link::is_pinging) {
+        if !is_handshake_error(reply) || self.links.get(id).is_some_and(Link::is_pinging) {
             return self.links.greeted(id, out);
         }
         let is_replica = |link: &Link| {

@@ -17,6 +17,7 @@ impl Relay {
         let mut cx = Context { session: &mut session, client: &mut client, input, now, out };
         let consumed = self.decode(input, &mut cx);
         cx.out.consumed(consumed);
+        self.notify_before_reply(&mut cx);
         if cx.session.closing {
             cx.client.wait_for_replies();
         }

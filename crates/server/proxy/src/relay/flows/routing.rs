@@ -52,6 +52,7 @@ impl Relay {
     fn forward(&mut self, id: RequestId, outgoing: &OutgoingRequest<'_>, cx: &mut Context<'_>) {
         let mut pending = PendingRequest::new(Recipient::Client(id), outgoing, cx.now.mono);
         pending.prefers_replica = cx.client.reads_replicas;
+        pending.may_precede_write = cx.client.logs_reads && !outgoing.writes;
         self.send(cx.client.front, cx.client.login, pending, outgoing.request, cx.now.mono, cx.out);
     }
 
@@ -94,9 +95,16 @@ impl Relay {
         raw: &[u8],
         cx: &mut Context<'_>,
     ) -> bool {
-        self.route_by(key, cx, |relay, shard, cx| {
-            relay.forward(cx.expect(), &OutgoingRequest { shard, writes, request: raw }, cx);
-        })
+        self.may_send(writes, cx)
+            && self.route_by(key, cx, |relay, shard, cx| {
+                relay.forward(cx.expect(), &OutgoingRequest { shard, writes, request: raw }, cx);
+            })
+    }
+
+    /// Whether a request may follow the client's unanswered reads. If not, the client waits.
+    #[inline]
+    pub(super) fn may_send(&self, writes: bool, cx: &mut Context<'_>) -> bool {
+        !self.links.logs_replies() || cx.client.may_send(writes)
     }
 
     /// Calls `send` with the shard of a key, unless the request must wait.
@@ -123,6 +131,10 @@ impl Relay {
     pub(super) fn route(&mut self, request: Request<'_>, cx: &mut Context<'_>) -> bool {
         let Request { spec, args, raw } = request;
         let keys = command::key_positions(spec, args);
+        let writes = spec.flags.has(flag::WRITE) || !spec.flags.has(flag::READONLY);
+        if !self.may_send(writes, cx) {
+            return false;
+        }
         let backend = &mut self.backends[cx.client.front];
         if !cx.is_in_order(backend) {
             return false;
@@ -135,7 +147,6 @@ impl Relay {
         if !cx.may_follow(&shards) {
             return false;
         }
-        let writes = spec.flags.has(flag::WRITE) || !spec.flags.has(flag::READONLY);
         let outgoing = OutgoingRequest { shard: shards[0], writes, request: raw };
         let spans_shards = shards.iter().any(|shard| *shard != shards[0]);
         let blocks = rules::may_block(spec, args);

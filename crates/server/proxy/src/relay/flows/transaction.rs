@@ -107,7 +107,8 @@ impl Relay {
         if (pipelined.is_none() || cx.client.watched.is_some()) && !cx.client.is_answered() {
             return false;
         }
-        if !cx.is_in_order(&self.backends[cx.client.front]) || !cx.may_follow(shard.as_slice()) {
+        let is_in_order = cx.is_in_order(&self.backends[cx.client.front]);
+        if !is_in_order || !cx.may_follow(shard.as_slice()) || !self.may_send(true, cx) {
             return false;
         }
         let Some(transaction) = self.end_transaction(cx) else { return true };

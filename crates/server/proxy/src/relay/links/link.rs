@@ -1,5 +1,6 @@
 //! A connection to a server and its pending requests.
 
+use super::link_log::LinkLog;
 use super::resend_buffer::ResendBuffer;
 use crate::pools::stats::ServerStats;
 use crate::relay::login::LoginId;
@@ -24,9 +25,20 @@ pub(super) enum LinkState {
     /// Its handshake is a PING, for which any reply is accepted.
     Pinging(ConnId),
     Ready(ConnId),
+    Disconnected,
 }
 
-/// A connection to a server. Its server, frontend and login never change.
+/// How a connection has ended.
+#[derive(Clone, Copy)]
+struct Loss {
+    why: Option<NetError>,
+    was_ready: bool,
+    /// How many of the link's requests the server may have got, including the answered ones.
+    sent_requests: u64,
+}
+
+/// A connection to a server. Its frontend and login never change, and its server only while it
+/// [recovers](super::recovery).
 pub(crate) struct Link {
     pub(crate) server: u32,
     pub(crate) front: u16,
@@ -34,6 +46,8 @@ pub(crate) struct Link {
     pub(super) state: LinkState,
     /// `None` if the connection is shared or idle.
     pub(super) owner: Option<ClientId>,
+    pub(super) log: LinkLog,
+    loss: Option<Loss>,
     /// Counters for the stats port.
     requests: u64,
     request_bytes: u64,
@@ -106,6 +120,8 @@ impl Link {
             login,
             state: LinkState::Connecting(attempt),
             owner: None,
+            log: LinkLog::default(),
+            loss: None,
             requests: 0,
             request_bytes: 0,
             replies: 0,
@@ -172,7 +188,8 @@ impl Link {
 
     /// Since when the oldest request has waited without any data from the server.
     pub(crate) fn silent_since(&self) -> Option<Instant> {
-        Some(self.pending.front()?.sent.max(self.last_received))
+        let oldest = self.pending.front().filter(|_| !self.is_disconnected())?;
+        Some(oldest.sent.max(self.last_received))
     }
 
     /// Returns a copy of the oldest request.
@@ -201,6 +218,7 @@ impl Link {
     pub(super) fn send(&mut self, out: &mut Out) {
         if let LinkState::Ready(conn) = self.state
             && !self.is_stalled
+            && self.log.prepare(conn, out)
         {
             let bytes = self.resend_buffer.all();
             let held_back = self.held_back();
@@ -273,6 +291,27 @@ impl Link {
             && self.subscriptions.is_none()
     }
 
+    pub(crate) fn has_log(&self) -> bool {
+        self.log.is_open()
+    }
+
+    /// Whether the next reply is that to the opening of the reply log.
+    #[inline]
+    pub(crate) fn awaits_log(&self) -> bool {
+        self.log.is_opening() && self.unsent == self.resend_buffer.len()
+    }
+
+    /// Takes that reply, and sends the requests that have waited for it.
+    pub(crate) fn on_log_opened(&mut self, reply: &[u8], out: &mut Out) {
+        self.log.on_opened(reply);
+        self.send(out);
+    }
+
+    /// Whether the next reply is the last of the handshake.
+    pub(crate) fn ends_handshake(&self) -> bool {
+        matches!(self.state, LinkState::Handshake(_, 1))
+    }
+
     /// Whether replies belong to the handshake.
     #[inline]
     pub(crate) fn is_in_handshake(&self) -> bool {
@@ -310,6 +349,7 @@ impl Link {
     pub(crate) fn pop_request(&mut self) {
         if let Some(pending) = self.pending.pop_front() {
             self.resend_buffer.consume(pending.len);
+            self.log.on_answered(&pending);
         }
     }
 
@@ -342,6 +382,7 @@ impl Link {
     /// Makes this a pub/sub connection.
     pub(crate) fn begin_pubsub(&mut self) {
         self.subscriptions.get_or_insert_default();
+        self.log.abandon();
     }
 
     /// Sends a PING if this is a pub/sub connection that has been idle for `interval`. Returns
@@ -398,32 +439,6 @@ impl Link {
         SubscriptionReply::Forward
     }
 
-    /// Returns the pending requests of a connection that was lost.
-    pub(crate) fn into_lost(self, why: Option<NetError>, now: Instant) -> Vec<LostRequest> {
-        let was_ready = self.is_ready();
-        let mut rest = self.resend_buffer.all();
-        // Bytes queued in this event-loop iteration have not been sent.
-        let mut sent =
-            if was_ready && self.held_back() == 0 { rest.len() - self.unsent } else { 0 };
-        let has_sent_words = was_ready && self.unsent_words.is_none();
-        let mut lost = Vec::with_capacity(self.pending.len());
-        for mut pending in self.pending {
-            if was_ready {
-                pending.prepare_retry(now);
-            }
-            let was_sent = sent > 0 || has_sent_words && pending.words.is_some();
-            let is_in_doubt = pending.writes && was_sent;
-            let is_closed = was_sent && why != Some(NetError::TimedOut);
-            let is_cause = is_closed && pending.is_suspect();
-            pending.closes += u8::from(is_closed);
-            sent = sent.saturating_sub(pending.len);
-            let bytes = rest[..pending.len].to_vec();
-            rest = &rest[pending.len..];
-            lost.push(LostRequest { pending, bytes, is_in_doubt, is_cause });
-        }
-        lost
-    }
-
     /// Adds the traffic counters to those of the stats port.
     pub(crate) fn add_traffic_to(&self, stats: &mut ServerStats) {
         stats.requests += self.requests;
@@ -442,6 +457,69 @@ impl Link {
             stats.in_queue += self.pending.len() as u64;
             stats.in_queue_bytes += self.resend_buffer.len() as u64;
         }
+    }
+}
+
+/// The loss of the connection.
+impl Link {
+    /// Records which requests have been sent, unless the connection has been lost before.
+    pub(crate) fn on_loss(&mut self, why: Option<NetError>) {
+        if self.loss.is_some() {
+            return;
+        }
+        let was_ready = self.is_ready();
+        // Bytes queued in this event-loop iteration have not been sent.
+        let has_sent = was_ready && self.held_back() == 0;
+        let mut bytes = if has_sent { self.resend_buffer.len() - self.unsent } else { 0 };
+        let has_sent_words = was_ready && self.unsent_words.is_none();
+        let sent = self.pending.iter().take_while(|pending| {
+            let was_sent = bytes > 0 || has_sent_words && pending.words.is_some();
+            bytes = bytes.saturating_sub(pending.len);
+            was_sent
+        });
+        let sent_requests = self.answered_requests() + sent.count() as u64;
+        self.loss = Some(Loss { why, was_ready, sent_requests });
+    }
+
+    pub(super) fn take_state(&mut self) -> LinkState {
+        (self.scanner, self.skipped) = Default::default();
+        self.is_stalled = false;
+        std::mem::replace(&mut self.state, LinkState::Disconnected)
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        self.loss.is_some()
+    }
+
+    pub(super) fn is_disconnected(&self) -> bool {
+        matches!(self.state, LinkState::Disconnected)
+    }
+
+    /// Whether the lost connection had completed its handshake.
+    pub(crate) fn was_ready(&self) -> bool {
+        self.loss.is_some_and(|loss| loss.was_ready)
+    }
+
+    /// The slot of the first write whose outcome only the reply log shows.
+    pub(super) fn first_logged_write(&self) -> Option<u16> {
+        let sent = (self.loss.filter(|_| self.has_log())?.sent_requests - self.answered_requests())
+            as usize;
+        Some(self.pending.iter().take(sent).find(|pending| pending.writes)?.shard)
+    }
+
+    /// Takes the oldest request of a lost connection.
+    pub(crate) fn take_lost(&mut self, now: Instant) -> Option<LostRequest> {
+        let Loss { why, was_ready, sent_requests } = self.loss?;
+        let was_sent = self.answered_requests() < sent_requests;
+        let (mut pending, mut bytes) = self.copy_oldest()?;
+        self.pop_request();
+        if was_ready {
+            pending.prepare_retry(&mut bytes, now);
+        }
+        let is_closed = was_sent && why != Some(NetError::TimedOut);
+        let is_cause = is_closed && pending.is_suspect();
+        pending.closes += u8::from(is_closed);
+        Some(LostRequest { is_in_doubt: pending.writes && was_sent, pending, bytes, is_cause })
     }
 }
 

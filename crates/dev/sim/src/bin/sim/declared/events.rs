@@ -38,6 +38,7 @@ pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
             Event::Sickness(fault, victim) => site.sicken(fault, victim)?,
             Event::DamagedFile(victim) => site.damage_file(victim)?,
             Event::FailedPrimary(failure) => site.fail_primary(failure)?,
+            Event::FailedMigration(failure) => site.fail_during_migration(failure)?,
             Event::SmallReplica => site.fail_over_with_small_replica()?,
         }
         if *has_faults {
@@ -242,15 +243,28 @@ impl Site {
     }
 
     fn scale(&mut self, shape: Shape, by_restart: bool, has_faults: bool) -> Outcome<()> {
+        let before = self.declare(shape);
+        if by_restart && self.plan.has_one_name {
+            return self.restart_each(true, has_faults);
+        }
+        self.send_declaration(before)?;
+        // Faults should hit the steps, which begin when the deployment is calm.
+        self.run_up_to(7000)
+    }
+
+    /// Starts the further servers of a shape, and returns how many there were before.
+    pub(super) fn declare(&mut self, shape: Shape) -> usize {
         let before = self.sets[0].count;
         (self.sets[0].shape, self.sets[0].count) = (shape, self.plan.servers(shape));
         for number in before..self.sets[0].count {
             self.configure(0, number);
             self.start(0, number);
         }
-        if by_restart && self.plan.has_one_name {
-            return self.restart_each(true, has_faults);
-        }
+        before
+    }
+
+    /// Sends the first servers the declaration with CONFIG SET.
+    pub(super) fn send_declaration(&mut self, before: usize) -> Outcome<()> {
         let pairs = self.declaration(0).into_iter().flat_map(|(name, value)| [name.into(), value]);
         let command: Vec<String> =
             ["CONFIG".into(), "SET".into()].into_iter().chain(pairs).collect();
@@ -261,9 +275,7 @@ impl Site {
         }
         let is_done =
             |site: &Site| site.sets[0].pods.iter().all(|pod| pod.command.borrow().is_none());
-        self.wait_until("CONFIG SET fails", is_done)?;
-        // Faults should hit the steps, which begin when the deployment is calm.
-        self.run_up_to(7000)
+        self.wait_until("CONFIG SET fails", is_done).map(drop)
     }
 
     /// Faults that destroy no copy. They may overlap.

@@ -4,10 +4,11 @@
 //! Each connection has keys of its own. A wrong reply therefore shows that a request has run twice,
 //! has not run, has run out of order, or has been lost after its acknowledgement.
 
-use super::pods::Site;
+use super::pods::{PROXY_PORT, Site};
 use crate::client::{Client, Connection};
 use crate::deployment::Outcome;
 use crate::partitions::separate;
+use deployment::Shape;
 use machine::Span;
 use sim::World;
 use sim::local_client::show;
@@ -19,7 +20,8 @@ use wire::value::Value;
 
 /// Longer than a proxy tries to resume a client.
 const TIMEOUT: Span = Span::secs(60);
-/// The server whose proxy stays up in [`Site::fail_primary`]. It begins as the spare.
+/// The server whose proxy stays up in [`Site::fail_primary`]. In a replica set, it begins as the
+/// spare.
 const PROXY_HOST: usize = 3;
 
 /// What these clients have seen.
@@ -64,8 +66,10 @@ enum Expected {
 pub(super) struct CountingClient {
     observations: Rc<RefCell<Observations>>,
     server: usize,
-    port: u16,
-    /// It only waits for the numbers that the strict clients push.
+    is_cluster: bool,
+    /// While it is strict, it pushes numbers to a queue.
+    is_producer: bool,
+    /// It only waits for those numbers.
     is_consumer: bool,
     is_strict: bool,
     key: String,
@@ -79,17 +83,23 @@ impl CountingClient {
     pub(super) fn all(
         observations: &Rc<RefCell<Observations>>,
         server: usize,
-        port: u16,
+        is_cluster: bool,
     ) -> Vec<Self> {
-        let roles = if server == PROXY_HOST { &[false, true][..] } else { &[false] };
-        let client = |is_consumer: &bool| CountingClient {
+        let roles: &[bool] = match server {
+            // They share their connections, and their keys are on several shards.
+            PROXY_HOST if is_cluster => &[false, true, false, false],
+            PROXY_HOST => &[false, true],
+            _ => &[false],
+        };
+        let client = |(index, is_consumer): (usize, &bool)| CountingClient {
+            is_producer: index == 0,
             observations: Rc::clone(observations),
             server,
-            port,
+            is_cluster,
             is_consumer: *is_consumer,
             ..CountingClient::default()
         };
-        roles.iter().map(client).collect()
+        roles.iter().enumerate().map(client).collect()
     }
 
     fn must_be_strict(&self) -> bool {
@@ -116,7 +126,7 @@ impl CountingClient {
                 }
                 add("EXEC".into(), Expected::Executed { is_watched: kind == 5 });
             }
-            6 if self.is_strict => {
+            6 if self.is_strict && self.is_producer => {
                 let mut observations = self.observations.borrow_mut();
                 observations.pushed += 1;
                 add(format!("RPUSH queue {}", observations.pushed), Expected::Pushed);
@@ -189,7 +199,7 @@ impl Client for CountingClient {
             conn.wake_in(Span::secs(1));
         } else if conn.is_down() || self.is_strict != self.must_be_strict() {
             self.is_strict = self.must_be_strict();
-            conn.connect_to((Ipv4Addr::LOCALHOST, self.port).into());
+            conn.connect_to((Ipv4Addr::LOCALHOST, PROXY_PORT).into());
             conn.wake_in(TIMEOUT);
         } else if conn.is_busy() {
             self.give_up("has no reply", conn);
@@ -203,7 +213,7 @@ impl Client for CountingClient {
         self.key = format!("own:{}", self.observations.borrow().connections);
         (self.counter, self.unsent, self.unanswered) = Default::default();
         // The consumer shares the queue of database 0.
-        if !self.is_strict {
+        if !self.is_strict && !self.is_cluster {
             self.unsent.push_back(("SELECT 1".into(), Expected::Status));
         }
         self.send(conn);
@@ -258,8 +268,34 @@ impl Failure {
 impl Site {
     /// Lets the primary fail, and sometimes its successor too, while [`PROXY_HOST`] stays up.
     pub(super) fn fail_primary(&mut self, failure: Failure) -> Outcome<()> {
+        self.begin_strict_clients()?;
+        self.fail_now(failure)
+    }
+
+    /// The same while the slots move to a second shard, or back from it.
+    pub(super) fn fail_during_migration(&mut self, failure: Failure) -> Outcome<()> {
+        self.begin_strict_clients()?;
+        let shape = self.sets[0].shape;
+        let before = self.declare(Shape { shards: 3 - shape.shards, ..shape });
+        self.send_declaration(before)?;
+        let is_migrating = |site: &Site, number| {
+            site.report(number).is_some_and(|report| report.is_serving && report.is_busy)
+        };
+        let end = self.world.time() + Span::secs(30).0;
+        while self.world.time() < end
+            && !self.running().into_iter().any(|own| is_migrating(self, own))
+        {
+            self.run(Span::millis(1))?;
+        }
+        self.fail_now(failure)
+    }
+
+    fn begin_strict_clients(&mut self) -> Outcome<()> {
         self.sets[0].observations.borrow_mut().is_strict = true;
-        self.await_popped_numbers()?;
+        self.await_popped_numbers()
+    }
+
+    fn fail_now(&mut self, failure: Failure) -> Outcome<()> {
         self.inflict(failure)?;
         if self.rng.one_in(2) {
             let second = self.rng.pick(&Failure::HARMLESS);
@@ -274,10 +310,36 @@ impl Site {
         self.wait_until("the consumer gets no more numbers", is_done).map(drop)
     }
 
+    /// A primary that is not on [`PROXY_HOST`]. In a cluster, it has a replica that can take over.
+    fn victim(&mut self) -> Option<usize> {
+        let mut primaries = self.primaries().into_iter().filter(|number| *number != PROXY_HOST);
+        if !self.plan.shape.is_cluster {
+            return primaries.next();
+        }
+        let has_replica =
+            |number: &usize| self.report(*number).is_some_and(|own| own.copies.len() > 1);
+        let primaries = Vec::from_iter(primaries.filter(has_replica));
+        (!primaries.is_empty()).then(|| self.rng.pick(&primaries))
+    }
+
+    fn request_failover(&self, primary: usize) {
+        let node = self.report(primary).map(|report| report.node);
+        let is_replica =
+            |number: &usize| self.report(*number).is_some_and(|own| own.primary == node);
+        let (server, words) = match self.running().into_iter().find(is_replica) {
+            Some(replica) if self.plan.shape.is_cluster => (replica, &["CLUSTER", "FAILOVER"][..]),
+            _ => (primary, &["FAILOVER"][..]),
+        };
+        self.sets[0].pods[server]
+            .command
+            .replace(Some(words.iter().map(|word| word.to_string()).collect()));
+    }
+
     /// Returns as soon as the primary has been replaced, or the fault has lasted for some time.
     fn inflict(&mut self, failure: Failure) -> Outcome<()> {
         self.run_up_to(10)?;
-        let victim = self.primaries().into_iter().find(|number| *number != PROXY_HOST);
+        let (victim, running) = (self.victim(), self.running());
+        let shard = victim.and_then(|number| self.report(number)?.shard);
         let pods = &self.sets[0].pods;
         let Some((number, process)) =
             victim.and_then(|number| Some((number, pods[number].process?)))
@@ -285,16 +347,16 @@ impl Site {
             return Ok(());
         };
         let (host, hosts) =
-            (pods[number].host, Vec::from_iter(pods[..=PROXY_HOST].iter().map(|pod| pod.host)));
+            (pods[number].host, Vec::from_iter(running.iter().map(|own| pods[*own].host)));
         self.world.note(&format!("{failure:?} of server {number}"));
         match failure {
             Failure::Kill => self.world.kill(process),
             Failure::PowerLoss => self.world.crash(host),
             Failure::Terminate => self.stop(0, number)?,
-            Failure::Failover => *pods[number].command.borrow_mut() = Some(vec!["FAILOVER".into()]),
+            Failure::Failover => self.request_failover(number),
             Failure::Suspension => self.world.pause(process),
             Failure::Partition => separate(&mut self.world, &[host], &hosts, World::cut),
-            Failure::Reset => self.world.reset(host, hosts[PROXY_HOST]),
+            Failure::Reset => self.world.reset(host, pods[PROXY_HOST].host),
         }
         let limit = match failure {
             // A supervisor may restart the process before a replica takes over.
@@ -304,13 +366,14 @@ impl Site {
         };
         let end = self.world.time() + Span::millis(limit).0;
         let is_successor = |site: &Site, other| {
-            other != number && site.report(other).is_some_and(|report| report.is_serving)
+            other != number
+                && site.report(other).is_some_and(|own| own.is_serving && own.shard == shard)
         };
-        while self.world.time() < end && !(0..=PROXY_HOST).any(|other| is_successor(self, other)) {
+        while self.world.time() < end && !running.iter().any(|other| is_successor(self, *other)) {
             self.run(Span::millis(2))?;
         }
         self.world.heal_all();
-        self.sets[0].pods[number].command.take();
+        self.sets[0].pods.iter().for_each(|pod| drop(pod.command.take()));
         if failure == Failure::Suspension {
             self.world.resume(process);
         } else if !self.sets[0].pods[number].is_running(&self.world) {
@@ -323,7 +386,6 @@ impl Site {
 #[cfg(test)]
 mod tests {
     use super::super::plan::Plan;
-    use super::super::pods::PROXY_PORT;
     use super::*;
     use crate::setup::Console;
     use machine::Signal;

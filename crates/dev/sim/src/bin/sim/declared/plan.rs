@@ -11,6 +11,8 @@ use std::fmt;
 pub(super) struct Plan {
     pub(super) seed: u64,
     pub(super) has_operator: bool,
+    /// The nodes of a cluster have proxy ports, as those of a replica set always do.
+    pub(super) has_cluster_proxies: bool,
     pub(super) shape: Shape,
     /// Servers beyond those that hold data.
     pub(super) spares: usize,
@@ -60,6 +62,8 @@ pub(super) enum Event {
     SmallReplica,
     /// The primary fails behind a proxy that stays up.
     FailedPrimary(Failure),
+    /// The same while a cluster goes from one shard to two, or back.
+    FailedMigration(Failure),
 }
 
 fn draw_shape(is_cluster: bool, rng: &mut SimRng) -> Shape {
@@ -94,6 +98,7 @@ impl Plan {
         Plan {
             seed,
             has_operator: false,
+            has_cluster_proxies: false,
             shape,
             spares: usize::from(rng.one_in(3)),
             persistence,
@@ -170,6 +175,21 @@ impl Plan {
                 .collect(),
             ..Plan::new(seed)
         }
+    }
+
+    /// The same for a cluster. Some of its primaries fail while their slots migrate.
+    pub(super) fn with_cluster_failovers(seed: u64) -> Self {
+        let mut rng = SimRng::new(seed ^ 0x736c_6f74);
+        let mut plan = Plan { has_cluster_proxies: true, ..Plan::with_failovers(seed) };
+        plan.shape = Shape { is_cluster: true, shards: rng.pick(&[1, 2]), replicas: 2 };
+        for (event, _) in &mut plan.events {
+            if let Event::FailedPrimary(failure) = *event
+                && rng.one_in(4)
+            {
+                *event = Event::FailedMigration(failure);
+            }
+        }
+        plan
     }
 
     /// How many servers a shape has.

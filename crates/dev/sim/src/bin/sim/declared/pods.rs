@@ -10,7 +10,7 @@ use crate::lossless::Persistence;
 use crate::server::PORT;
 use crate::setup::{Console, new_node};
 use deployment::{Report, Shape};
-use machine::{Address, Event, Instant, Machine, Now, Out};
+use machine::{Address, Event, Instant, ListenOn, Machine, Now, Out};
 use node::config::Config;
 use node::{Node, SharedSettings};
 use sim::{HostId, SimRng, World};
@@ -133,6 +133,25 @@ fn config(directives: &RefCell<Directives>) -> Config {
         config.apply(name, &value.split(' ').collect::<Vec<_>>()).expect("a valid directive");
     }
     config
+}
+
+/// The proxy of a cluster node.
+fn new_relay(config: &Config) -> proxy::Relay {
+    let node = connector::Target { host: Ipv4Addr::LOCALHOST.to_string(), port: PORT };
+    let servers =
+        proxy::BackendConfig::Cluster(proxy::Seeds { nodes: vec![node], ..Default::default() });
+    let listen = vec![(ListenOn::Tcp((Ipv4Addr::UNSPECIFIED, PROXY_PORT).into()), true)];
+    let admission = config.admission.for_proxy();
+    proxy::Relay::new(proxy::RelaySetup {
+        frontends: vec![proxy::Frontend {
+            admission,
+            ..proxy::Frontend::new(listen, 511, servers)
+        }],
+        files: 1000,
+        version: wire::REDIS_VERSION,
+        statistics: None,
+        host: String::new(),
+    })
 }
 
 impl Site {
@@ -265,10 +284,12 @@ impl Site {
     }
 
     fn install(&mut self, set: usize, number: usize) {
-        let (Set { name, pods, history, progress, ledger, observations, .. }, world) =
-            (&mut self.sets[set], &mut self.world);
+        let (Set { name, pods, .. }, world) = (&mut self.sets[set], &mut self.world);
         let (pod, first) = (&mut pods[number], world.next_address().0);
-        let [main, keeper, third] = [0, 1, 2].map(|offset| Address(first + offset));
+        let [main, keeper, third, relay] = [0, 1, 2, 3].map(|offset| Address(first + offset));
+        let has_relay = self.plan.has_cluster_proxies;
+        let proxy =
+            if self.plan.shape.is_cluster { has_relay.then_some(relay) } else { Some(third) };
         let (directives, shared) = (Rc::clone(&pod.directives), Rc::clone(&pod.node));
         let (is_cluster, hostname) = (self.plan.shape.is_cluster, format!("{name}-{number}"));
         let saved = Rc::clone(&pod.saved_settings);
@@ -281,8 +302,7 @@ impl Site {
                 },
                 None => SharedSettings::new(&config),
             };
-            let node = new_node(config, seed, third, (!is_cluster).then_some(third))
-                .with_settings(settings);
+            let node = new_node(config, seed, third, proxy).with_settings(settings);
             *shared.borrow_mut() =
                 Some((node.with_lease_keeper(keeper).with_hostname(&hostname), None));
             Box::new(SharedNode(Rc::clone(&shared)))
@@ -303,6 +323,17 @@ impl Site {
                 }))
             }
         });
+        if has_relay {
+            let directives = Rc::clone(&pod.directives);
+            world.start_companion(third, move |_| Box::new(new_relay(&config(&directives))));
+        }
+        self.start_clients(set, number);
+    }
+
+    fn start_clients(&mut self, set: usize, number: usize) {
+        let (Set { pods, history, progress, ledger, observations, .. }, world) =
+            (&mut self.sets[set], &mut self.world);
+        let (pod, is_cluster) = (&mut pods[number], self.plan.shape.is_cluster);
         for port in [PORT].into_iter().chain((!is_cluster).then_some(PROXY_PORT)) {
             let command = if port == PORT { Rc::clone(&pod.command) } else { Rc::default() };
             let (history, progress) = (Rc::clone(history), Rc::clone(progress));
@@ -325,8 +356,8 @@ impl Site {
             };
             pod.clients.push(client::start(world, pod.host, client));
         }
-        if set == 0 && !is_cluster {
-            for client in CountingClient::all(observations, number, PROXY_PORT) {
+        if set == 0 && (!is_cluster || self.plan.has_cluster_proxies) {
+            for client in CountingClient::all(observations, number, is_cluster) {
                 pod.clients.push(client::start(world, pod.host, client));
             }
         }

@@ -1,0 +1,109 @@
+//! A stopping proxy tells the clients that have asked for it to move.
+
+use super::exactly_once::{CLUSTER, start};
+use super::standalone_proxy::Proxy;
+use super::{connect, expect, peers, tool};
+use rustix::process::Signal;
+use testkit::Process;
+use testkit::client::{Client, requests, show};
+
+/// Long enough for the steps of a test. The clients are notified after a third of it.
+const DRAIN_TIMEOUT: &str = "15";
+
+fn subscribe(port: u16, library: &str, kind: &str) -> Client {
+    let mut client = connect(port);
+    client.lines(&["HELLO 3", &format!("CLIENT SETINFO LIB-NAME {library}")]);
+    client.ok(&format!("CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type {kind}"));
+    client
+}
+
+/// Reads a notification, and returns its address.
+#[track_caller]
+fn moving(client: &mut Client) -> String {
+    let message = show(&client.read());
+    let words = Vec::from_iter(message.trim_end_matches(']').split(' '));
+    assert_eq!((words.len(), words[0]), (4, ">[MOVING"), "{message}");
+    words[3].into()
+}
+
+fn stop_with_notifications(port: u16, process: &mut Process) {
+    let mut eager = subscribe(port, "node-redis", "internal-fqdn");
+    let mut without_address = subscribe(port, "node-redis", "none");
+    let mut lazy = subscribe(port, "redis-py(celery)", "internal-ip");
+    let (mut queueing, mut plain) = (subscribe(port, "go-redis", "external-ip"), connect(port));
+    queueing.lines(&["MULTI", "INCR {a}queued"]);
+    process.signal(Signal::TERM);
+
+    let address = format!("db.example:{port}");
+    assert_eq!([moving(&mut eager), moving(&mut without_address)], [&address, "(null)"]);
+    assert_eq!([eager.line("INCR {a}k"), plain.line("INCR {a}k")], [":1", ":2"]);
+    assert_eq!(queueing.line("EXEC"), "[:1]");
+    lazy.send(&requests(["GET {a}k"]));
+    assert_eq!([moving(&mut lazy), moving(&mut queueing)], [&*address; 2]);
+    assert_eq!(lazy.replies(1), ["2"]);
+    drop((eager, without_address, lazy, queueing));
+    assert_eq!(plain.rest(), "");
+    assert!(process.wait().success());
+    assert!(!process.log().contains("have not moved"), "{}", process.log());
+}
+
+#[test]
+fn a_stopping_primary_moves_the_clients_of_its_proxy_port() {
+    std::thread::scope(|scope| {
+        for topology in ["", CLUSTER] {
+            scope.spawn(move || {
+                let directives = format!(
+                    "{topology}\nlossless-lease 3000\nproxy-maintenance-address db.example\n\
+                     proxy-drain-timeout {DRAIN_TIMEOUT}"
+                );
+                let mut set = start(&directives, false);
+                let primary = set.primary();
+                stop_with_notifications(set.proxy(primary), &mut set.servers[primary].process);
+            });
+        }
+    });
+}
+
+#[test]
+fn a_standalone_proxy_does_the_same() {
+    std::thread::scope(|scope| {
+        for topology in ["", CLUSTER] {
+            scope.spawn(move || {
+                let set = start(&format!("{topology}\nlossless-lease 3000"), false);
+                let options =
+                    ["--maintenance-address", "db.example", "--drain-timeout", DRAIN_TIMEOUT];
+                let command = tool(&[&["proxy"], &options[..]].concat());
+                let mut proxy = Proxy::start(command, &peers(set.first, 4));
+                proxy.wait_until_ready();
+                expect(proxy.port, "PING", "PONG");
+                stop_with_notifications(proxy.port, &mut proxy.process);
+            });
+        }
+    });
+}
+
+#[test]
+fn a_client_that_does_not_move_delays_the_stop_only_for_the_drain_timeout() {
+    let mut set = start("proxy-maintenance-address db.example:6379\nproxy-drain-timeout 2", false);
+    let replica = set.with_role("replica")[0];
+    let mut client = subscribe(set.proxy(replica), "lettuce", "internal-ip");
+    let mut direct = connect(set.servers[replica].port);
+    direct.line("HELLO 3");
+    assert!(direct.line("CLIENT MAINT_NOTIFICATIONS ON").starts_with("-ERR unknown subcommand"));
+    set.servers[replica].process.signal(Signal::TERM);
+    assert_eq!(moving(&mut client), "db.example:6379");
+    assert_eq!(client.rest(), "");
+    assert!(set.servers[replica].process.wait().success());
+    set.servers[replica].dir.wait_for_log("1 connections have not moved to db.example");
+}
+
+#[test]
+fn an_aborted_shutdown_leaves_the_clients_where_they_are() {
+    let set = start("proxy-maintenance-address db.example\nproxy-drain-timeout 9", false);
+    let replica = set.with_role("replica")[0];
+    let mut client = subscribe(set.proxy(replica), "lettuce", "internal-ip");
+    set.servers[replica].process.signal(Signal::TERM);
+    expect(set.servers[replica].port, "SHUTDOWN ABORT", "OK");
+    assert_eq!(client.line("BLPOP nothing 4"), "(null)");
+    assert_eq!(client.line("PING"), "+PONG");
+}

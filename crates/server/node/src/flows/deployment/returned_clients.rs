@@ -1,0 +1,139 @@
+//! Returns the clients of this server's own `proxy-port` to the proxy in a manual failover.
+//!
+//! A primary serves those clients itself, so that nothing is copied. When it is demoted, all their
+//! replies are committed and their next requests have not run. The proxy then needs only their
+//! state to continue them on the new primary.
+
+use crate::blocked::DelayedRequest;
+use crate::node::Node;
+use crate::request::credentials;
+use connector::ReturnedClient;
+use machine::{ConnId, Now, Out};
+use session::{Awaited, Modes, Requests, Session};
+use std::collections::{BTreeMap, BTreeSet};
+use wire::command::CommandId;
+use wire::maintenance::Notifications;
+use wire::reply::Protocol;
+use wire::request::encode;
+
+/// A client with a larger transaction or request is disconnected. The proxy would not keep it.
+const MAX_REQUEST_BYTES: usize = 16 << 20;
+
+impl Node {
+    /// Keeps the credentials with which a client of the proxy port has got its user. If they are
+    /// unknown, the client must not be returned, because it would continue as another user.
+    pub(crate) fn keep_login(&mut self, id: CommandId, args: &[&[u8]], session: &mut Session) {
+        match credentials(id, args) {
+            _ if !self.is_proxy_client(&session.peer) => {}
+            Some([user, password]) if user == session.user().name() => {
+                let request = encoded::<[u8]>(&[b"AUTH", user, password]);
+                self.proxy_route.keep_login(session.conn, request);
+            }
+            None if id == CommandId::Hello => {}
+            _ => session.modes.must_stay = true,
+        }
+    }
+
+    /// Begins to return the clients that can continue elsewhere. The others are left as they are.
+    pub(crate) fn return_proxy_clients(&mut self, now: Now, out: &mut Out) {
+        // Stored requests have their usual names, and any client may have a cursor.
+        let is_possible = self.config.admission.renames.is_empty()
+            && self.shares_settings(now)
+            && self.has_shared_hash_seed();
+        if !self.failover.is_on() || !is_possible {
+            return;
+        }
+        let clients = self.sessions.iter().filter(|session| {
+            self.is_proxy_client(&session.peer)
+                && can_move(session)
+                && !out.awaits_commit(session.conn)
+        });
+        let clients: BTreeSet<ConnId> = clients.map(|session| session.conn).collect();
+        let mut delayed = self.pause.take_of(&clients);
+        delayed.extend(clients.iter().filter_map(|conn| self.blocking.take(*conn)));
+        let delayed: BTreeMap<ConnId, DelayedRequest> =
+            delayed.into_iter().map(|request| (request.conn, request)).collect();
+        for conn in clients {
+            let Some(session) = self.sessions.get_mut(conn) else { continue };
+            let unanswered = delayed.get(&conn).and_then(|own| each(&own.requests).next());
+            if session.waiting.is_on() && unanswered.is_none() {
+                continue;
+            }
+            let login = self.proxy_route.take_login(conn);
+            let client = ReturnedClient {
+                answered: login
+                    .into_iter()
+                    .chain(setup(session))
+                    .chain(transaction(session))
+                    .collect(),
+                unanswered: unanswered.unwrap_or_default(),
+                waited: now.mono.since(session.activity.active),
+            };
+            session.waiting.begin(Awaited::Proxy);
+            self.proxy_route.begin_return(conn, &client, out);
+        }
+    }
+}
+
+/// Whether [`setup`] and [`transaction`] cover all of a client's state.
+fn can_move(session: &Session) -> bool {
+    let Modes { readonly, no_evict, no_touch, redirect, tls, notifications, .. } = session.modes;
+    let (is_proxied, others) = (true, Modes::default());
+    let restorable =
+        Modes { readonly, no_evict, no_touch, redirect, tls, notifications, is_proxied, ..others };
+    let mut waiting = session.waiting;
+    waiting.end(Awaited::Pause);
+    waiting.end(Awaited::Elements);
+    session.modes == restorable
+        && !waiting.is_on()
+        && !session.closing
+        && session.decoder.can_restart()
+        && session.push.subscribed.is_none()
+        && session.push.tracked.is_none()
+        && session.fieldsets.is_none()
+        && session.transaction.queue.as_ref().is_none_or(|queue| !queue.aborted)
+        && session.transaction.footprint() + session.waiting.kept_bytes() <= MAX_REQUEST_BYTES
+}
+
+/// The requests that restore a client's settings. Its user is allowed to send each of them.
+fn setup(session: &Session) -> impl Iterator<Item = Vec<u8>> + use<> {
+    let (modes, name, db) = (session.modes, &session.label.name, session.db.to_string());
+    let [library, version] = &session.label.library;
+    let protocol = if session.protocol == Protocol::Resp3 { "3" } else { "2" };
+    let requests: [(bool, &[&str]); 10] = [
+        (protocol == "3", &["HELLO", protocol]),
+        (!name.is_empty(), &["HELLO", protocol, "SETNAME", name]),
+        (session.db != 0, &["SELECT", &db]),
+        (!library.is_empty(), &["CLIENT", "SETINFO", "LIB-NAME", library]),
+        (!version.is_empty(), &["CLIENT", "SETINFO", "LIB-VER", version]),
+        (modes.no_evict, &["CLIENT", "NO-EVICT", "ON"]),
+        (modes.no_touch, &["CLIENT", "NO-TOUCH", "ON"]),
+        (modes.redirect, &["CLIENT", "CAPA", "redirect"]),
+        (modes.readonly, &["READONLY"]),
+        (modes.notifications != Notifications::Off, &modes.notifications.request()),
+    ];
+    let needed = requests.into_iter().filter(|(is_needed, _)| *is_needed);
+    Vec::from_iter(needed.map(|(_, words)| encoded(words))).into_iter()
+}
+
+/// The requests of its open transaction. The proxy does not repeat WATCH, but makes EXEC fail.
+fn transaction(session: &Session) -> Vec<Vec<u8>> {
+    let own = &session.transaction;
+    let is_watching = !own.watched.is_empty() || own.is_watch_broken;
+    let mut requests = Vec::from_iter(is_watching.then(|| encoded(&["WATCH", ""])));
+    if let Some(queue) = &own.queue {
+        requests.push(encoded(&["MULTI"]));
+        requests.extend(each(&queue.requests));
+    }
+    requests
+}
+
+fn each(requests: &Requests) -> impl Iterator<Item = Vec<u8>> {
+    (0..requests.len()).map(|index| encoded(&requests.get(index).1))
+}
+
+fn encoded<W: AsRef<[u8]> + ?Sized>(words: &[&W]) -> Vec<u8> {
+    let mut request = Vec::new();
+    encode(words, &mut request);
+    request
+}

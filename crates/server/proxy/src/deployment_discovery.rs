@@ -1,0 +1,246 @@
+//! Finds a deployment by the names of its servers, for `holdfast proxy --deployment`.
+//!
+//! It first learns the deployment's name and topology. For a replica set it then goes on polling,
+//! and sends the forwarder the primary with the highest term. Any server can name that primary, so
+//! the proxy does not depend on a particular one.
+
+mod peers;
+
+use connector::{ClientsMoved, Credentials, MoveClients, ReplicaSetRoute, Route, RouteTls, Target};
+use machine::{Action, Address, Detail, Event, Instant, Level, Machine, Now, Out, Status};
+use peers::Peers;
+use std::sync::{Arc, OnceLock};
+use wire::proxied::RouteReply;
+
+/// Configuration of a [`DeploymentDiscovery`].
+#[derive(Clone)]
+pub struct DeploymentConfig {
+    /// Some or all of the servers. A name may have several addresses.
+    pub peers: Vec<Target>,
+    /// The credentials of any user, if the servers need some.
+    pub credentials: Option<Credentials>,
+    /// Whether the proxy's clients use TLS.
+    pub listens_with_tls: bool,
+    /// Whether the servers use TLS.
+    pub connects_with_tls: bool,
+    /// The port that clients connect to.
+    pub port: u16,
+    /// What the forwarder is sent before the process stops.
+    pub maintenance: Option<MoveClients>,
+}
+
+/// What the servers have said about their deployment.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Topology {
+    /// `deployment-name`.
+    pub name: String,
+    /// It is a cluster, and not a replica set.
+    pub is_cluster: bool,
+}
+
+enum Task {
+    /// It stores the topology there, and then exits.
+    Identify(Arc<OnceLock<Topology>>),
+    Follow(Box<Following>),
+}
+
+/// What is known about a replica set, and what its forwarder has been sent.
+struct Following {
+    forwarder: Address,
+    /// The forwarder knows its route by the name that the deployment had at first.
+    route: String,
+    /// The deployment's name and the ID of its generation. Only one of them changes at a time.
+    name: String,
+    id: String,
+    /// `Some(None)`: the forwarder has been told to wait for a primary.
+    primary: Option<Option<Target>>,
+    shares_scripts: Option<bool>,
+    is_stopping: bool,
+}
+
+/// State machine that polls the servers of a deployment with DEPLOYMENT ROUTE.
+pub struct DeploymentDiscovery {
+    config: DeploymentConfig,
+    peers: Peers,
+    task: Task,
+    has_reported_ready: bool,
+    has_logged_conflict: bool,
+}
+
+impl DeploymentDiscovery {
+    /// Creates one that exits when it has stored the topology, or at a signal.
+    pub fn identify(config: DeploymentConfig, topology: Arc<OnceLock<Topology>>) -> Self {
+        DeploymentDiscovery::new(config, Task::Identify(topology))
+    }
+
+    /// Creates one that routes a [`Forwarder`](crate::Forwarder) to the primary of a replica set.
+    pub fn follow(config: DeploymentConfig, name: String, forwarder: Address) -> Self {
+        let (id, primary, shares_scripts) = (String::new(), None, None);
+        let following = Following {
+            forwarder,
+            route: name.clone(),
+            name,
+            id,
+            primary,
+            shares_scripts,
+            is_stopping: false,
+        };
+        DeploymentDiscovery::new(config, Task::Follow(Box::new(following)))
+    }
+
+    fn new(config: DeploymentConfig, task: Task) -> Self {
+        let peers = Peers::new(&config);
+        DeploymentDiscovery {
+            config,
+            peers,
+            task,
+            has_reported_ready: false,
+            has_logged_conflict: false,
+        }
+    }
+
+    fn advance(&mut self, out: &mut Out) {
+        let is_ready = match &mut self.task {
+            Task::Identify(_) => self.try_to_identify(out),
+            Task::Follow(following) => {
+                following.advance(&mut self.peers, &self.config, out);
+                following.primary.is_some()
+            }
+        };
+        if is_ready && !std::mem::replace(&mut self.has_reported_ready, true) {
+            out.act(Action::Ready);
+        }
+    }
+
+    /// Returns whether it has to go on waiting. That must not make a supervisor give up.
+    fn try_to_identify(&mut self, out: &mut Out) -> bool {
+        let (Task::Identify(found), true) = (&self.task, self.peers.has_asked_all()) else {
+            return false;
+        };
+        let topology = |reply: &RouteReply| Topology {
+            name: reply.name.clone(),
+            is_cluster: reply.is_cluster,
+        };
+        let mut answers = self.peers.answers();
+        let Some((first_server, first)) = answers.next() else { return true };
+        if let Some((server, other)) = answers.find(|(_, reply)| topology(reply) != topology(first))
+        {
+            if !std::mem::replace(&mut self.has_logged_conflict, true) {
+                let text = format_args!(
+                    "{} is in the deployment '{}', but {} is in '{}'. List the servers of one \
+                     deployment in --deployment",
+                    peers::show(first_server),
+                    first.name,
+                    peers::show(server),
+                    other.name
+                );
+                out.log(Level::Warning, text);
+            }
+            return true;
+        }
+        if found.set(topology(first)).is_ok() {
+            let kind = if first.is_cluster { "cluster" } else { "replica set" };
+            out.log(Level::Notice, format_args!("Found the {kind} '{}'", first.name));
+            out.act(Action::Exit { status: 0 });
+        }
+        false
+    }
+
+    fn stop(&mut self, out: &mut Out) {
+        if let (Task::Follow(following), Some(request)) = (&mut self.task, &self.config.maintenance)
+            && !std::mem::replace(&mut following.is_stopping, true)
+        {
+            return out.send_message(following.forwarder, Box::new(request.clone()));
+        }
+        out.act(Action::Exit { status: 0 });
+    }
+}
+
+impl Following {
+    fn is_member(&self, reply: &RouteReply) -> bool {
+        !reply.is_cluster && (reply.name == self.name || !self.id.is_empty() && reply.id == self.id)
+    }
+
+    /// The answer that names the latest primary. After a recovery there are two generations, whose
+    /// terms cannot be compared. The one that more servers are in wins.
+    fn best<'p>(&self, peers: &'p Peers) -> Option<&'p RouteReply> {
+        let routes = peers.answers().map(|(_, reply)| reply);
+        let routes =
+            Vec::from_iter(routes.filter(|reply| self.is_member(reply) && reply.primary.is_some()));
+        routes.iter().copied().max_by_key(|reply| {
+            let votes = routes.iter().filter(|other| other.id == reply.id).count();
+            let is_current = self.primary == Some(target_of(reply));
+            (votes, reply.id == self.id, reply.term, is_current)
+        })
+    }
+
+    fn advance(&mut self, peers: &mut Peers, config: &DeploymentConfig, out: &mut Out) {
+        let is_current = |server: &Target| self.primary.iter().flatten().any(|own| own == server);
+        let is_vacant =
+            peers.answers().any(|(server, reply)| self.is_member(reply) || is_current(server));
+        let primary = match self.best(peers).cloned() {
+            Some(best) => {
+                peers.set_members(&best, out);
+                (self.name, self.id) = (best.name.clone(), best.id.clone());
+                self.describe(best.shares_scripts, config, out);
+                target_of(&best)
+            }
+            // There is an election, or another deployment has taken the primary's address.
+            None if is_vacant || self.primary.is_none() && peers.has_asked_all() => None,
+            // The clients may still reach the primary, for example with another password.
+            None => return,
+        };
+        if self.primary.replace(primary.clone()) == Some(primary.clone()) {
+            return;
+        }
+        let name = &self.name;
+        match &primary {
+            Some(target) => {
+                let text = format_args!("The primary of '{name}' is {}", peers::show(target));
+                out.log(Level::Notice, text);
+            }
+            None => out.log(Level::Notice, format_args!("Waiting for a primary of '{name}'")),
+        }
+        self.describe(self.shares_scripts.unwrap_or(false), config, out);
+        let target = primary.unwrap_or(Target { host: String::new(), port: 0 });
+        let name = self.route.clone();
+        out.send_message(
+            self.forwarder,
+            Box::new(Route { name, port: config.port, target, listener: None }),
+        );
+    }
+
+    fn describe(&mut self, shares_scripts: bool, config: &DeploymentConfig, out: &mut Out) {
+        if self.shares_scripts.replace(shares_scripts) != Some(shares_scripts) {
+            let (listens, connects) = (config.listens_with_tls, config.connects_with_tls);
+            let tls = RouteTls::Separate { listens, connects };
+            let route = ReplicaSetRoute { read_port: 0, replica: None, tls, shares_scripts };
+            out.send_message(self.forwarder, Box::new(route));
+        }
+    }
+}
+
+fn target_of(reply: &RouteReply) -> Option<Target> {
+    reply.primary.clone().map(|(host, port)| Target { host, port })
+}
+
+impl Machine for DeploymentDiscovery {
+    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
+        match event {
+            event if self.peers.handle(&event, now.mono, out) => self.advance(out),
+            Event::Connected { conn, .. } => out.close(conn),
+            Event::Received { bytes, .. } => out.consumed(bytes.len()),
+            Event::Signal(_) => self.stop(out),
+            Event::Message { message, .. } if message.is::<ClientsMoved>() => self.stop(out),
+            _ => {}
+        }
+    }
+
+    fn status(&mut self, _: Now, _: Detail, _: &mut Out) -> Status {
+        Status { not_ready: Some("the deployment has not been found"), ..Status::default() }
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        Some(self.peers.deadline())
+    }
+}

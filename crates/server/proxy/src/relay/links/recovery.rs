@@ -1,0 +1,67 @@
+//! The progress of a link that has been lost with writes in flight, and asks its shard which of
+//! them have run.
+//!
+//! Such a link keeps its ID and its requests, but takes no further ones. It connects to one node
+//! after the other, and ends when one has answered.
+
+use machine::{Instant, Span};
+
+/// How often the links check whom they should ask.
+pub(super) const CHECK_INTERVAL: Span = Span::millis(10);
+/// How long a link asks; long enough for two failovers.
+const TIMEOUT: Span = Span::secs(10);
+/// The longest pause before the same node is asked again.
+const MAX_PAUSE: Span = Span::millis(200);
+
+pub(super) struct Recovery {
+    began: Instant,
+    /// The node that had the link, and the slot of its first write.
+    origin: u32,
+    slot: u16,
+    /// The nodes that have no such log.
+    asked_in_vain: Vec<u32>,
+    attempts: usize,
+    /// Until then, the node that has failed last is not asked again.
+    paused_until: Instant,
+}
+
+impl Recovery {
+    pub(super) fn new(origin: u32, slot: u16, now: Instant) -> Self {
+        Recovery {
+            began: now,
+            origin,
+            slot,
+            asked_in_vain: Vec::new(),
+            attempts: 0,
+            paused_until: now,
+        }
+    }
+
+    /// The node to ask, unless the link has to give up. The slot's owner is in the right shard,
+    /// unless the slot has migrated. Any other primary may then be the right one.
+    pub(super) fn next_node(
+        &self,
+        owner: impl FnOnce(u16) -> Option<u32>,
+        primaries: &[u32],
+        now: Instant,
+    ) -> Option<u32> {
+        let is_left = |server: &u32| !self.asked_in_vain.contains(server);
+        let other = || {
+            let left =
+                Vec::from_iter(primaries.iter().copied().chain([self.origin]).filter(is_left));
+            left.get(self.attempts.checked_rem(left.len())?).copied()
+        };
+        owner(self.slot).filter(is_left).or_else(other).filter(|_| now < self.began + TIMEOUT)
+    }
+
+    pub(super) fn is_paused(&self, now: Instant) -> bool {
+        now < self.paused_until
+    }
+
+    /// A node has not given the replies. `in_vain` is that node if it never will.
+    pub(super) fn on_failure(&mut self, in_vain: Option<u32>, now: Instant) {
+        self.asked_in_vain.extend(in_vain);
+        self.attempts += 1;
+        self.paused_until = now + Span(now.since(self.began).0 / 4).min(MAX_PAUSE);
+    }
+}
