@@ -90,7 +90,7 @@ fn start(kind: u8) -> Bench {
         1 => pool("auto_eject_hosts: true\n  timeout: 400"),
         _ => {
             let nodes = vec![Target { host: "127.0.0.1".into(), port: 1 }];
-            BackendConfig::Cluster(Seeds { nodes, credentials: None })
+            BackendConfig::Cluster(Seeds { nodes, ..Seeds::default() })
         }
     };
     let listen = vec![(ListenOn::Tcp(([127, 0, 0, 1], 6379).into()), true)];

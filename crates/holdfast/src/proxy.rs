@@ -39,7 +39,7 @@ pub(crate) struct Options {
     #[arg(required_unless_present_any = ["deployment", "cluster", "sentinel", "uri"])]
     #[arg(conflicts_with_all = ["port", "bind", "user", "pass", "uri", "askpass"])]
     file: Option<PathBuf>,
-    /// Proxy to the replica set or cluster with these `deployment-peers`: HOST[:PORT][,...]
+    /// Proxy to the replica set or cluster with these peers: HOST:PORT[,HOST:PORT...]
     #[arg(long, value_name = "PEERS", value_delimiter = ',', num_args = 1..)]
     #[arg(conflicts_with_all = ["file", "cluster", "sentinel"])]
     deployment: Vec<String>,
