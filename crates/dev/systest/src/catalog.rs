@@ -4,7 +4,7 @@ use crate::options::Options;
 use crate::soak::{
     aof_kill, aof_load, aof_rewrite, applications, backups, chain, clients, collections,
     deployments, disk_faults, full_sync, layouts, lossless, many_clients, mixed, new_seeds,
-    primary_restart, proxy_load, sentinels, slow_backup, twemproxy, upgrade,
+    primary_restart, proxy_load, reply_logs, sentinels, slow_backup, twemproxy, upgrade,
 };
 use crate::tutorials;
 use anyhow::{Result, bail};
@@ -38,6 +38,8 @@ const LONG_RUNS: &[Row] = &[
         "startup time with a large AOF"),
     ("load/proxy", 3, proxy_load::run,
         "10,000 proxy clients, one of which never reads"),
+    ("load/reply-logs", 3, reply_logs::run,
+        "the memory of 10,000 clients of a deployment's proxy, which go through two failovers"),
     ("durability/aof-kill", 3, aof_kill::run,
         "kill -9 under load loses nothing from the AOF"),
     ("durability/disk-faults", 3, disk_faults::run,
@@ -63,7 +65,7 @@ const LONG_RUNS: &[Row] = &[
     ("failover/lossless", 50, lossless::downtime::run,
         "downtime of lossless shards with default timeouts (needs root, 45 min)"),
     ("failover/clients", 20, clients::run,
-        "what client libraries and job queues see in failovers (needs root, 15 min)"),
+        "what client libraries and job queues see in failovers (needs root, 35 min)"),
     ("failover/sick-hosts", 1, deployments::sick_hosts::run,
         "pauses of writes while one host has a bad disk or link (needs root, 20 min)"),
     ("failover/saturation", 1, deployments::saturation::run,

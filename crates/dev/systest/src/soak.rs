@@ -21,6 +21,7 @@ pub(crate) mod mixed;
 pub(crate) mod new_seeds;
 pub(crate) mod primary_restart;
 pub(crate) mod proxy_load;
+pub(crate) mod reply_logs;
 mod rng;
 pub(crate) mod sentinels;
 mod servers;

@@ -10,6 +10,7 @@ pub mod cluster;
 pub mod connection;
 mod consistency_check;
 pub mod cores;
+pub mod deployment;
 mod dir;
 pub mod lossless;
 pub mod measured;

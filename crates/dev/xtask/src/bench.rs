@@ -17,6 +17,7 @@ mod migration;
 mod options;
 mod peers;
 mod proxies;
+mod release;
 mod report;
 mod scheduled_writer;
 mod sweep;
@@ -59,6 +60,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     warn_if_busy()?;
     match &options.instead {
         Instead { workloads: true, .. } => workloads::run(options),
+        Instead { release: Some(release), .. } => release::run(options, release),
         Instead { sweep: true, .. } => sweep::run(options),
         Instead { deployed: true, .. } => deployed::run(options),
         Instead { migration: true, .. } => migration::run(options),

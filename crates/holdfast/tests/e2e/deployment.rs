@@ -10,6 +10,7 @@ mod mistakes;
 mod one_server;
 mod settings;
 mod standalone_proxy;
+mod subscribers;
 
 use crate::support::cluster::{Up, stop_check};
 use anyhow::{Context, Result, ensure};

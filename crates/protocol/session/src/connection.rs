@@ -215,24 +215,18 @@ fn hello(
             return refuse("ERR Protocol version is not an integer or out of range", reply);
         }
     };
-    let mut rest = args.get(2..).unwrap_or_default();
-    let (mut name, mut user_at) = (None, None);
-    while let Some((word, tail)) = rest.split_first() {
-        match (word.to_ascii_lowercase().as_slice(), tail) {
-            (b"auth", [_, _, behind @ ..]) => {
-                user_at = Some(args.len() - tail.len());
-                rest = behind;
-            }
-            (b"setname", [word, ..]) if !is_printable(word) => return refuse(BAD_NAME, reply),
-            (b"setname", [word, behind @ ..]) => {
-                name = Some(String::from_utf8_lossy(word).into_owned());
-                rest = behind;
-            }
+    let (mut name, mut user_at, mut at) = (None, None, 2);
+    for option in hello_options(args) {
+        match (option[0].to_ascii_lowercase().as_slice(), &option[1..]) {
+            (b"auth", [_, _]) => user_at = Some(at + 1),
+            (b"setname", [word]) if !is_printable(word) => return refuse(BAD_NAME, reply),
+            (b"setname", [word]) => name = Some(String::from_utf8_lossy(word).into_owned()),
             _ => {
-                let option = String::from_utf8_lossy(word);
+                let option = String::from_utf8_lossy(option[0]);
                 return refuse(&format!("ERR Syntax error in HELLO option '{option}'"), reply);
             }
         }
+        at += option.len();
     }
     match user_at.map(|at| login.admission.acl.authenticate(args[at], args[at + 1])) {
         Some(Some(user)) => session.set_user(Arc::clone(user)),
@@ -251,6 +245,16 @@ fn hello(
     reply.set_protocol(protocol);
     hello_reply(session, login, reply);
     Handled::Yes
+}
+
+/// Each option of a HELLO request with its arguments. Only a complete AUTH has three words. A user,
+/// a password or a name may be that word too, and the last AUTH counts.
+pub fn hello_options<'w, 'a>(args: &'w [&'a [u8]]) -> impl Iterator<Item = &'w [&'a [u8]]> {
+    let mut rest = args.get(2..).unwrap_or_default();
+    std::iter::from_fn(move || {
+        let len = if rest.first()?.eq_ignore_ascii_case(b"auth") { 3 } else { 2 };
+        rest.split_off(..len.min(rest.len()))
+    })
 }
 
 fn hello_reply(session: &Session, login: ServerContext<'_>, reply: &mut Reply<'_>) {

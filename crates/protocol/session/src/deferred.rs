@@ -48,6 +48,15 @@ impl Sessions {
         }
         out.close(conn);
     }
+
+    /// Disconnects a client because this server cannot complete its requests. If it has a proxy,
+    /// that continues it on another connection.
+    pub fn interrupt(&mut self, conn: ConnId, out: &mut Out) {
+        if let Some(resumable) = self.get_mut(conn).and_then(|own| own.resumable.as_mut()) {
+            resumable.is_retired = true;
+        }
+        self.disconnect(conn, out);
+    }
 }
 
 #[cfg(test)]

@@ -31,12 +31,13 @@ pub use client::{ClientStats, ClientType, client_info, describe};
 pub use client_filter::ClientFilter;
 pub use client_tracking::track;
 pub use connection::{
-    Handled, Mode, ServerContext, connection_command, unknown_command, unknown_subcommand,
-    wrong_arity,
+    Handled, Mode, ServerContext, connection_command, hello_options, unknown_command,
+    unknown_subcommand, wrong_arity,
 };
 pub use fieldsets::Fieldsets;
 pub use introspect::{command, exists};
-pub use pubsub::{Subscribed, Subscriptions, Topic};
+pub use patterns::literal_prefix;
+pub use pubsub::{Delivery, Subscribed, Subscriptions, Topic};
 pub use renames::Renames;
 pub use reply_log::{MAX_LOG_LEN, ReplyLog, ReplyRecorder, ReplyRun, Resumable};
 pub use session::{

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wire::glob;
 use wire::reply::{Protocol, Reply};
+use wire::resumable::{Frame, FrameKind};
 
 /// The kind of a subscription.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,8 +28,11 @@ pub enum Topic {
 }
 
 impl Topic {
+    /// All of them, in the order of their indexes.
+    pub const ALL: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::Shard];
+
     /// Returns the push message types for subscribe, unsubscribe and a published message.
-    fn words(self) -> [&'static [u8]; 3] {
+    pub fn words(self) -> [&'static [u8]; 3] {
         match self {
             Topic::Channel => [b"subscribe", b"unsubscribe", b"message"],
             Topic::Pattern => [b"psubscribe", b"punsubscribe", b"pmessage"],
@@ -52,7 +56,7 @@ impl Subscribed {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Topic, &[u8])> {
-        let topics = [Topic::Channel, Topic::Pattern, Topic::Shard].into_iter();
+        let topics = Topic::ALL.into_iter();
         topics.flat_map(|topic| self.names[topic as usize].iter().map(move |name| (topic, &**name)))
     }
 
@@ -71,8 +75,9 @@ impl Subscribed {
 
     /// Removes and returns one subscription of a client that has left.
     fn pop(&mut self) -> Option<(Topic, Arc<[u8]>)> {
-        let topics = [Topic::Channel, Topic::Pattern, Topic::Shard];
-        topics.into_iter().find_map(|topic| Some((topic, self.names[topic as usize].pop_first()?)))
+        Topic::ALL
+            .into_iter()
+            .find_map(|topic| Some((topic, self.names[topic as usize].pop_first()?)))
     }
 
     /// Returns the approximate memory use in bytes. A shared name counts for each subscriber.
@@ -118,6 +123,8 @@ struct MessageBatch {
 const MAX_BATCH_BYTES: usize = 256 << 10;
 /// Batches of at least this many bytes are shared between subscribers, not copied.
 const SHARED_FROM: usize = 1024;
+/// Up to this many patterns of one client are faster to try than to find in the index.
+const FEW_PATTERNS: usize = 16;
 
 /// All subscriptions of a server, and the messages waiting for delivery.
 #[derive(Default)]
@@ -127,6 +134,29 @@ pub struct Subscriptions {
     pending: Vec<MessageBatch>,
     /// Departed clients whose subscriptions are still to be removed.
     leaving: Vec<(u64, Subscribed)>,
+    /// The clients whose messages arrive in frames. During a delivery, each has the length of the
+    /// frame whose header it has yet to get.
+    framed: BTreeMap<u64, usize>,
+}
+
+/// How pending messages are delivered.
+pub struct Delivery<'d> {
+    /// What the messages that reveal writes, and the frames with a position, wait for.
+    pub barriers: &'d [Option<OutputBarrier>],
+    /// The output limit of a subscriber, or 0.
+    pub limit: u64,
+    /// The position of the latest message in the server's history.
+    pub position: u64,
+}
+
+impl Delivery<'_> {
+    fn hold(&self, conn: ConnId, out: &mut Out) {
+        self.barriers.iter().flatten().for_each(|barrier| out.gate(conn, *barrier));
+    }
+
+    fn header(&self, len: usize) -> Vec<u8> {
+        Frame { kind: FrameKind::Messages, position: self.position, len }.encode()
+    }
 }
 
 /// Subscribing and unsubscribing.
@@ -214,6 +244,7 @@ impl Subscriptions {
     /// Removes the subscriptions of a closed session. Large sets are removed incrementally by
     /// [`Subscriptions::sweep`].
     pub fn leave(&mut self, session: &mut Session) {
+        self.framed.remove(&session.id);
         if let Some(subscribed) = session.push.subscribed.take() {
             self.leaving.push((session.id, *subscribed));
             self.sweep();
@@ -328,18 +359,17 @@ impl Subscriptions {
     }
 
     /// Delivers all batches to the current subscribers. Messages for the calling session go into
-    /// its borrowed buffer, `own`. Those that reveal writes wait for `barriers`. Returns the
-    /// connections with at least `limit` bytes of output, unless `limit` is 0.
+    /// its borrowed buffer, `own`. Returns the connections that have reached the output limit.
     #[cold]
     pub fn send(
         &mut self,
         sessions: &Sessions,
         mut own: Option<(u64, &mut Vec<u8>)>,
-        barriers: &[Option<OutputBarrier>],
-        limit: u64,
+        delivery: &Delivery<'_>,
         out: &mut Out,
     ) -> Vec<ConnId> {
         let mut full = Vec::new();
+        self.measure_frames();
         for MessageBatch { topic, name, texts, of_data } in std::mem::take(&mut self.pending) {
             let Some(listeners) = self.topics[topic as usize].get(&name) else { continue };
             for (text, ids) in texts.into_iter().zip(&listeners.0) {
@@ -349,25 +379,106 @@ impl Subscriptions {
                 let shared = (text.len() >= SHARED_FROM && ids.len() > 1)
                     .then(|| Arc::<[u8]>::from(&text[..]));
                 for id in ids {
+                    let len = self.framed.get_mut(id).map(std::mem::take).filter(|len| *len > 0);
+                    let header = len.map(|len| delivery.header(len));
                     if let Some((_, buffer)) = own.as_mut().filter(|(own, _)| own == id) {
+                        buffer.extend(header.iter().flatten());
                         buffer.extend_from_slice(&text);
                         continue;
                     }
                     let Some(conn) = sessions.conn(*id) else { continue };
-                    for barrier in barriers.iter().flatten().filter(|_| of_data) {
-                        out.gate(conn, *barrier);
+                    if of_data || header.is_some() && delivery.position != 0 {
+                        delivery.hold(conn, out);
+                    }
+                    if let Some(header) = header {
+                        out.queue(conn, &header);
                     }
                     match &shared {
                         Some(shared) => out.queue_shared(conn, Arc::clone(shared), 0..shared.len()),
                         None => out.queue(conn, &text),
                     }
-                    if limit > 0 && out.queued(conn) as u64 >= limit {
+                    if delivery.limit > 0 && out.queued(conn) as u64 >= delivery.limit {
                         full.push(conn);
                     }
                 }
             }
         }
         full
+    }
+}
+
+/// The subscribers that a proxy can continue on another server.
+impl Subscriptions {
+    /// Makes a client's messages arrive in frames, or ends that if it has no subscription left.
+    pub fn frame_messages(&mut self, session: &Session) {
+        match session.push.subscribed {
+            Some(_) => self.framed.insert(session.id, 0),
+            None => self.framed.remove(&session.id),
+        };
+    }
+
+    /// The number of such clients.
+    #[inline]
+    pub fn framed_count(&self) -> usize {
+        self.framed.len()
+    }
+
+    /// A client gets one frame for all pending messages. A position in between would be ambiguous,
+    /// because a message is in one batch for each subscription that it matches.
+    fn measure_frames(&mut self) {
+        if self.framed.is_empty() {
+            return;
+        }
+        for batch in &self.pending {
+            let listeners = self.topics[batch.topic as usize].get(&batch.name);
+            for (text, ids) in batch.texts.iter().zip(listeners.iter().flat_map(|ids| &ids.0)) {
+                for id in ids {
+                    self.framed.entry(*id).and_modify(|len| *len += text.len());
+                }
+            }
+        }
+    }
+
+    /// Sends each of them the position in an empty frame. No message may be pending.
+    pub fn send_position(&self, sessions: &Sessions, delivery: &Delivery<'_>, out: &mut Out) {
+        let header = delivery.header(0);
+        for conn in self.framed.keys().filter_map(|id| sessions.conn(*id)) {
+            if delivery.position != 0 {
+                delivery.hold(conn, out);
+            }
+            out.queue(conn, &header);
+        }
+    }
+
+    /// Appends what a session would get if this message were published now.
+    pub fn encode_for(
+        &self,
+        session: &Session,
+        (topic, channel, message): (Topic, &[u8], &[u8]),
+        into: &mut Vec<u8>,
+    ) {
+        let Some(subscribed) = &session.push.subscribed else { return };
+        if subscribed.names[topic as usize].contains(channel) {
+            encode(&[topic.words()[2], channel, message], session.protocol, into);
+        }
+        let patterns = &subscribed.names[Topic::Pattern as usize];
+        let add = |pattern: &Arc<[u8]>| {
+            encode(&[Topic::Pattern.words()[2], pattern, channel, message], session.protocol, into);
+        };
+        // The index has the patterns of all clients.
+        if topic == Topic::Channel && patterns.len() > FEW_PATTERNS {
+            self.patterns.matching(channel).filter(|own| patterns.contains(*own)).for_each(add);
+        } else if topic == Topic::Channel {
+            patterns.iter().filter(|own| glob::matches(own, channel)).for_each(add);
+        }
+    }
+}
+
+fn encode(parts: &[&[u8]], protocol: Protocol, into: &mut Vec<u8>) {
+    let mut reply = Reply::new(into, protocol);
+    reply.push(parts.len());
+    for part in parts {
+        reply.bulk(part);
     }
 }
 
@@ -399,11 +510,7 @@ fn write(
         PROTOCOLS.into_iter().zip(batch.texts.iter_mut().zip(&listeners.0))
     {
         if !ids.is_empty() {
-            let mut reply = Reply::new(text, protocol);
-            reply.push(parts.len());
-            for part in parts {
-                reply.bulk(part);
-            }
+            encode(parts, protocol, text);
         }
     }
 }

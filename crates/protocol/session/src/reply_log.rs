@@ -223,6 +223,8 @@ pub struct Resumable {
     pub recorder: Option<ReplyRecorder>,
     /// The server closes the connection so that the proxy resumes it.
     pub is_retired: bool,
+    /// The proxy has asked for the client's subscriptions and messages in frames.
+    pub wants_frames: bool,
 }
 
 #[cfg(test)]

@@ -26,6 +26,7 @@ mod loading;
 mod lossless;
 mod notifications;
 pub(crate) mod primary_link;
+mod proxy_subscribers;
 mod reconfigure;
 mod recovery;
 mod replicated_scripts;

@@ -25,6 +25,7 @@ mod listeners;
 mod lossless_mode;
 mod member;
 mod memory;
+mod message_history;
 mod migrate;
 mod node;
 mod overwrites;

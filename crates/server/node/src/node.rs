@@ -413,6 +413,7 @@ impl Node {
             self.update_record(now, out);
         }
         self.send_push_messages(out);
+        self.advance_message_history(now.mono, out);
         self.replicate_replies();
         self.write_aof(now, out);
         self.release_replies(now, out);

@@ -97,6 +97,8 @@ struct Transaction {
     commands: u32,
     /// Effects are currently not propagated.
     muted: bool,
+    /// The length of the queued pub/sub messages that were published before it began.
+    earlier_messages: usize,
 }
 
 /// The effects of one command.
@@ -302,7 +304,8 @@ impl ReplicationStream {
 
     /// Starts buffering effects as one transaction.
     pub(crate) fn begin_transaction(&mut self) {
-        self.transaction = Some(Transaction::default());
+        let earlier_messages = self.messages.len();
+        self.transaction = Some(Transaction { earlier_messages, ..Transaction::default() });
     }
 
     /// Appends the buffered effects, in MULTI/EXEC if there are several commands. Returns whether
@@ -336,9 +339,22 @@ impl ReplicationStream {
         !self.messages.is_empty()
     }
 
-    /// Appends the pub/sub messages of this event-loop iteration.
+    /// Appends the pub/sub messages of this event-loop iteration. They follow its writes, so that a
+    /// subscriber on a replica can read the data that a message refers to. For the same reason, the
+    /// messages of a script that has yielded stay queued.
+    #[inline]
     pub(crate) fn emit_messages(&mut self) {
-        let (messages, start) = (std::mem::take(&mut self.messages), self.end());
+        let earlier =
+            self.transaction.as_mut().map(|own| std::mem::take(&mut own.earlier_messages));
+        let len = earlier.unwrap_or(self.messages.len());
+        if len > 0 {
+            self.append_messages(len);
+        }
+    }
+
+    fn append_messages(&mut self, len: usize) {
+        let later = self.messages.split_off(len);
+        let (messages, start) = (std::mem::replace(&mut self.messages, later), self.end());
         if self.selected.is_none() {
             // As in Redis, no command precedes the first SELECT. The AOF omits this one, so the
             // next write emits its own.
@@ -679,6 +695,21 @@ mod tests {
         }
         assert!(stream.end_transaction());
         assert_eq!(names(&stream), ["SELECT", "SET", "MULTI", "SET", "SET", "EXEC"]);
+    }
+
+    #[test]
+    fn a_script_that_has_yielded_holds_back_only_its_own_messages() {
+        let mut stream = kept();
+        stream.queue_message(&[b"PUBLISH", b"a", b"1"]);
+        stream.begin_transaction();
+        stream.write(&change(0, &[b"SET", b"a", b"1"], ALONE, b""));
+        stream.queue_message(&[b"SPUBLISH", b"a", b"2"]);
+        stream.emit_messages();
+        stream.emit_messages();
+        assert_eq!(names(&stream), ["PUBLISH"]);
+        stream.end_transaction();
+        stream.emit_messages();
+        assert_eq!(names(&stream), ["PUBLISH", "SELECT", "SET", "SPUBLISH"]);
     }
 
     #[test]

@@ -5,8 +5,9 @@
 
 mod notes;
 
-pub(crate) use notes::{BEGIN_GROUP, GroupNote, Record, is_group_complete};
+pub(crate) use notes::{BEGIN_GROUP, GroupInput, GroupNote, Record, scan_group};
 
+use crate::message_history::MessageHistory;
 use machine::{Instant, Span};
 use session::{ReplyLog, ReplyRun};
 use std::collections::{BTreeMap, VecDeque};
@@ -32,6 +33,8 @@ pub(crate) struct ReplyTable {
     joins: Option<u64>,
     /// Writes of the primary or the AOF have been applied whose replies are still to come.
     is_in_group: bool,
+    /// It is dropped together with the logs, for the same reasons.
+    pub(crate) messages: MessageHistory,
 }
 
 struct Entry {
@@ -191,6 +194,7 @@ impl ReplyTable {
     /// The primary may have changed, which ends the connections of all logs.
     pub(crate) fn close_all(&mut self, now: Instant) {
         (self.unsent, self.joins) = (Vec::new(), None);
+        self.messages.on_role_change();
         for (id, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.closed_at.is_none()) {
             entry.closed_at = Some(now);
             self.closed.push_back((now, *id));
@@ -237,6 +241,15 @@ mod tests {
         assert_eq!(table.size().0, 1);
         table.expire(NOW + LIFETIME);
         assert_eq!(table.size(), (0, 0));
+    }
+
+    /// The format of dfbdf1f8, in which a cluster's log marks a reply that was not kept.
+    #[test]
+    fn a_shared_log_keeps_its_marks() {
+        let mut table = ReplyTable::default();
+        table.apply_note(GroupNote::End(b"open 7 3\napplog 7 0 0 3 12\n:4\r\n>0\r\n:5\r\n"), NOW);
+        assert_eq!(table.fetch(7, b"app", 1), Some(&b">0\r\n:5\r\n"[..]));
+        assert_eq!(table.fetch(7, b"app", 2), Some(&b":5\r\n"[..]));
     }
 
     #[test]

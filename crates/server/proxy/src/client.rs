@@ -3,6 +3,7 @@
 use crate::client_state::{ClientState, Disconnect, find_command};
 use crate::greeting::{Greeting, Transport};
 use crate::resumption::{Admission, Output, Resumption};
+use crate::subscriber::Piece;
 use core::net::IpAddr;
 use machine::Instant;
 
@@ -76,8 +77,8 @@ impl Client {
         Ok(Some(len))
     }
 
-    /// Takes the primary's output, and returns how much of it. After an error, the client gets
-    /// `output` and is disconnected.
+    /// Takes the primary's output, and returns how much of it: of a subscriber's, at most one frame
+    /// or reply. After an error, the client gets `output` and is disconnected.
     pub(crate) fn on_output<'r>(
         &mut self,
         bytes: &'r [u8],
@@ -85,7 +86,7 @@ impl Client {
         output: &mut Output<'r>,
     ) -> Result<usize, Disconnect> {
         let is_interrupted = self.is_interrupted();
-        let Client { state, greeting, resumption, .. } = self;
+        let Client { greeting, resumption, .. } = self;
         let mut taken = 0;
         if greeting.is_pending() {
             taken = greeting.take_replies(bytes).map_err(|refusal| {
@@ -99,11 +100,40 @@ impl Client {
                 resumption.on_greeted(greeting.take_name())?;
             }
         }
+        let rest = &bytes[taken..];
+        let Some(subscriber) = self.state.subscriber() else {
+            return Ok(taken + self.on_replies(rest, now, output)?);
+        };
+        match subscriber.next_piece(rest)? {
+            Piece::Reply(reply) => {
+                let len = self.on_replies(reply, now, output)?;
+                self.state.subscriber().ok_or(Disconnect)?.on_reply_taken(&reply[..len])?;
+                Ok(taken + len)
+            }
+            Piece::Frame { len, content, answers_request } => {
+                if answers_request {
+                    // Any number of confirmations count as one reply.
+                    self.on_replies(b"+OK\r\n", now, output)?;
+                }
+                output.to_client = content;
+                Ok(taken + len)
+            }
+        }
+    }
+
+    #[inline]
+    fn on_replies<'r>(
+        &mut self,
+        bytes: &'r [u8],
+        now: Instant,
+        output: &mut Output<'r>,
+    ) -> Result<usize, Disconnect> {
+        let Client { state, resumption, .. } = self;
         let Some(own) = resumption else {
-            output.to_client = state.on_replies(&bytes[taken..])?;
+            output.to_client = state.on_replies(bytes)?;
             return Ok(bytes.len());
         };
-        taken += own.on_replies(&bytes[taken..], state, now, output)?;
+        let taken = own.on_replies(bytes, state, now, output)?;
         if let Some(mut ended) = resumption.take_if(|own| own.has_ended(state)) {
             ended.leave(state, &mut output.to_server);
         }

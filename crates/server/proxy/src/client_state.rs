@@ -5,7 +5,10 @@
 
 use crate::maintenance::is_redis_py;
 use crate::reads::is_replica_read;
+pub(crate) use crate::subscriber::Disconnect;
+use crate::subscriber::Subscriber;
 use connector::is_blocking_pop;
+use session::gate::is_subscription;
 use std::collections::VecDeque;
 use wire::command::{self, Command, CommandId, Group, flag};
 use wire::maintenance::Notifications;
@@ -32,15 +35,13 @@ enum Change {
     Discard,
     Watch,
     Unwatch,
+    /// It subscribes or unsubscribes, and its confirmations arrive in a frame.
+    Subscription,
     /// Its effect cannot be moved to another primary, but does not concern reads.
     Stay,
     /// It cannot be repeated, or its effect is unknown.
     Pin,
 }
-
-/// The client has to be disconnected.
-#[derive(Debug)]
-pub(crate) struct Disconnect;
 
 /// Follows the requests and replies of one client.
 #[derive(Clone, Debug, Default)]
@@ -74,6 +75,8 @@ pub(crate) struct ClientState {
     is_watching: bool,
     /// It has sent CLIENT TRACKING, so invalidations arrive between its replies.
     is_tracking: bool,
+    /// Present once the server has been asked for frames. Those continue if the client is pinned.
+    subscriber: Option<Box<Subscriber>>,
     has_moved: bool,
     must_stay: bool,
     /// The client can never be moved, so nothing is followed any more.
@@ -99,7 +102,7 @@ impl ClientState {
     pub(crate) fn may_read_elsewhere(&self) -> bool {
         let is_bound =
             self.is_pinned || self.in_transaction || self.is_watching || self.is_tracking;
-        !is_bound && self.requests.is_idle()
+        !is_bound && self.requests.is_idle() && self.subscriber.is_none()
     }
 
     /// Whether the server is known to have unanswered requests.
@@ -163,10 +166,26 @@ impl ClientState {
         self.is_tracking && reply.starts_with(INVALIDATION)
     }
 
-    /// The maintenance notifications that the client has asked for, and can get.
+    #[inline]
+    pub(crate) fn is_subscriber(&self) -> bool {
+        self.subscriber.is_some()
+    }
+
+    #[inline]
+    pub(crate) fn subscriber(&mut self) -> Option<&mut Subscriber> {
+        self.subscriber.as_deref_mut()
+    }
+
+    /// The server has been asked to send the client's subscriptions and messages in frames.
+    pub(crate) fn expect_frames(&mut self) {
+        self.subscriber = Some(Box::new(Subscriber::new(self.replies.clone())));
+    }
+
+    /// The maintenance notifications that the client has asked for, and can get. A subscriber would
+    /// miss messages while it moves.
     pub(crate) fn notifications(&self) -> Notifications {
         let last = self.setup_of(CommandId::Client).find_map(|words| Notifications::parse(&words));
-        last.filter(|_| self.is_resp3()).unwrap_or_default()
+        last.filter(|_| self.is_resp3() && !self.is_subscriber()).unwrap_or_default()
     }
 
     /// Whether one would arrive between two replies, and not in a transaction.
@@ -258,7 +277,9 @@ impl ClientState {
     /// Whether a new server that gets the requests after [`Self::settled`] would continue as the
     /// old one. It might accept a command that the old one has refused to queue.
     pub(crate) fn can_resume(&self) -> bool {
-        self.replies.is_idle() && !self.has_failed_in_transaction
+        self.replies.is_idle()
+            && !self.has_failed_in_transaction
+            && self.subscriber.as_ref().is_none_or(|own| own.can_resume())
     }
 }
 
@@ -317,6 +338,9 @@ impl ClientState {
         }
         let change = match command {
             Some(_) if self.shares_scripts && id == Some(CommandId::ScriptLoad) => None,
+            Some(command) if self.is_subscriber() && is_subscription(command) => {
+                Some(Change::Subscription)
+            }
             Some(command) => change_of(command, request),
             None => Some(Change::Pin),
         };
@@ -407,7 +431,8 @@ impl ClientState {
             Change::Watch => self.is_watching = true,
             Change::Unwatch => self.is_watching &= self.in_transaction,
             Change::Setup(id, request) if !self.in_transaction => self.record(id, request),
-            Change::Setup(..) | Change::Pin => self.pin(),
+            Change::Subscription if !self.in_transaction => {}
+            Change::Setup(..) | Change::Subscription | Change::Pin => self.pin(),
         }
     }
 

@@ -212,7 +212,7 @@ impl Forwarder {
         if let Some(mut client) = end.and_then(|end| end.client).filter(|_| !self.is_exiting) {
             let is_planned = self.holds.contains_key(&client.route) && client.state.can_move();
             let since = match &mut client.resumption {
-                Some(resumption) => resumption.interrupt(&client.state, is_planned, now),
+                Some(resumption) => resumption.interrupt(&mut client.state, is_planned, now),
                 None => is_planned.then_some(now),
             };
             if let Some(since) = since {

@@ -28,6 +28,7 @@ mod readers;
 mod reads;
 mod relay;
 mod resumption;
+mod subscriber;
 
 pub use deployment_discovery::{DeploymentConfig, DeploymentDiscovery, Topology};
 pub use discovery::{DiscoveryConfig, PrimaryDiscovery};

@@ -12,6 +12,7 @@ pub(crate) use kinds::{Blocking, Kind, kinds_of};
 
 use crate::client_state::{ClientState, Disconnect};
 use crate::greeting::ConnectionName;
+use crate::subscriber::MAX_HELD;
 use connector::ReturnedClient;
 use kept::KeptRequests;
 use kinds::may_block;
@@ -22,9 +23,6 @@ use wire::reply_scanner::ReplyScanner;
 use wire::request::encode;
 use wire::resumable::{MAX_IDLE_LOG_LEN, Notice};
 
-/// An incomplete reply is held back up to this length, because a client that has a part of a reply
-/// cannot be resumed.
-const MAX_HELD: usize = 1 << 20;
 /// Up to this average length, the replies of reads are replicated with a write that follows them.
 /// Above it, a round trip costs less, so the write waits until the reads are answered.
 pub(crate) const SMALL_REPLY: usize = 1 << 10;
@@ -77,6 +75,8 @@ struct Log {
     id: u64,
     /// The number of the client's request that precedes the log's first.
     base: u64,
+    /// The proxy's own requests at the start of the log.
+    own_requests: u64,
     /// The server has been told that the proxy has the replies up to this request of the client.
     received: u64,
     /// Roughly how many bytes of logged replies have arrived since.
@@ -152,11 +152,14 @@ impl Resumption {
     pub(crate) fn admit(
         &mut self,
         (input, command): (&[u8], Option<&Command>),
-        state: &ClientState,
+        state: &mut ClientState,
         is_reading: bool,
         to_server: &mut Vec<u8>,
     ) -> Admission {
-        let kind = if input[0] == b'*' { Kind::of(command) } else { Kind::Binding };
+        let mut kind = if input[0] == b'*' { Kind::of(command) } else { Kind::Binding };
+        if kind == Kind::Subscription {
+            kind = self.prepare_subscription(state, to_server);
+        }
         let may_wait =
             state.awaits_replies() && is_reading && state.answered() >= self.history.last_blocking;
         match kind {
@@ -180,6 +183,18 @@ impl Resumption {
             }
         }
         Admission::Send
+    }
+
+    /// Asks for frames before a client's first subscription. Returns how to treat the request.
+    #[cold]
+    fn prepare_subscription(&self, state: &mut ClientState, to_server: &mut Vec<u8>) -> Kind {
+        if !matches!(self.server, Server::Resumable(_)) {
+            return Kind::Binding;
+        } else if !state.is_subscriber() {
+            Notice::FrameMessages.encode(to_server);
+            state.expect_frames();
+        }
+        Kind::Harmless
     }
 
     /// With a new log, a client whose earlier writes have none can be resumed again.
@@ -239,7 +254,9 @@ impl Resumption {
                 self.on_unlogged_writes(state);
             }
             (Kind::Unrepeatable, _) => self.kept.forget_through(number),
-            (Kind::Binding, _) => history.is_bound = true,
+            // A frame is not logged.
+            (Kind::Subscription, _) if state.is_subscriber() => history.last_unlogged_read = number,
+            (Kind::Subscription | Kind::Binding, _) => history.is_bound = true,
         }
     }
 
@@ -277,10 +294,16 @@ impl Resumption {
 }
 
 impl Log {
+    /// The server's number for a request of the client.
+    #[inline]
+    fn number(&self, request: u64) -> u64 {
+        request - self.base + self.own_requests
+    }
+
     #[inline]
     fn acknowledge(&mut self, answered: u64, to_server: &mut Vec<u8>) {
         if answered > std::mem::replace(&mut self.received, answered) {
-            Notice::Received(answered - self.base).encode(to_server);
+            Notice::Received(self.number(answered)).encode(to_server);
             self.unacknowledged_len = 0;
         }
     }
@@ -377,6 +400,7 @@ impl Resumption {
                 self.log = id.map(|id| Log {
                     id,
                     base,
+                    own_requests: 0,
                     received: base,
                     unacknowledged_len: 0,
                     logs_reads: false,
@@ -451,18 +475,19 @@ impl Resumption {
     /// has been waiting. `is_planned`: it has no request in flight, and the failover was announced.
     pub(crate) fn interrupt(
         &mut self,
-        state: &ClientState,
+        state: &mut ClientState,
         is_planned: bool,
         now: Instant,
     ) -> Option<Instant> {
-        let skips_entries =
-            |request| Blocking::parse(request).is_some_and(|own| own.reads_new_entries());
+        if let Some(subscriber) = state.subscriber() {
+            subscriber.on_interrupted();
+        }
         let can_resume = !matches!(self.server, Server::Legacy)
             && !self.history.has_unlogged_writes
             && !self.has_ended(state)
             && state.can_resume()
             && self.kept.has_all_after(state.settled())
-            && !self.kept.iter().any(skips_entries);
+            && !self.kept.iter().any(Blocking::reads_new_entries);
         let is_recent = |last: &Interruption| last.resumed.is_none_or(|at| now.since(at) < STABLE);
         let began = self.interruption.filter(is_recent).map_or(now, |last| last.began);
         self.interruption = Some(Interruption { began, resumed: None, is_planned });
@@ -478,7 +503,7 @@ impl Resumption {
     fn fetch_or_reopen(&mut self, state: &mut ClientState, now: Instant, output: &mut Output<'_>) {
         let to_server = &mut output.to_server;
         if let Some(log) = &self.log {
-            let (id, received) = (log.id.to_string(), (state.answered() - log.base).to_string());
+            let (id, received) = (log.id.to_string(), log.number(state.answered()).to_string());
             encode(&["DEPLOYMENT", "REPLIES", "FETCH", &id, &received], to_server);
             self.phase = Phase::Fetching;
         } else if self.kept.has(Kind::Write)
@@ -524,6 +549,10 @@ impl Resumption {
         self.phase = Phase::Forwarding;
         if let Some(last) = &mut self.interruption {
             last.resumed = Some(now);
+        }
+        let own_requests = state.subscriber().map_or(0, |own| own.restore(to_server));
+        if let Some(log) = &mut self.log {
+            log.own_requests = own_requests;
         }
         if state.is_watching() {
             Notice::BreakWatch.encode(to_server);

@@ -534,3 +534,27 @@ fn a_large_reply_is_acknowledged_at_once() {
     let reply = format!("+{}\r\n", "x".repeat(2000));
     assert_eq!(bench.pass_on(SERVER, SERVER, &reply), encode("holdfast:notice 2"));
 }
+
+#[test]
+fn a_subscriber_continues_at_its_position_and_its_write_follows_its_confirmations() {
+    let mut bench = Bench::logging();
+    let sent = bench.pass_on(CLIENT, SERVER, &encode("SUBSCRIBE a; INCR k"));
+    assert!(
+        sent.contains("frame-messages") && sent.contains("SUBSCRIBE") && !sent.contains("INCR")
+    );
+    let confirmation = encode("subscribe a 1");
+    let frames = format!("@c 40 {}\r\n{confirmation}@m 41 3\r\none", confirmation.len());
+    assert_eq!(bench.pass_on(SERVER, CLIENT, &frames), confirmation + "one");
+    assert!(bench.lose_server());
+    bench.pass_on(NEXT_SERVER, NEXT_SERVER, &format!("{GREETED}$0\r\n\r\n"));
+    assert_eq!(
+        bench.pass_on(NEXT_SERVER, NEXT_SERVER, ":8\r\n"),
+        encode("holdfast:notice frame-messages; subscribe a; holdfast:notice catch-up:41")
+    );
+    let frames = "@c 43 2\r\nok@m 44 4\r\nlive@r 44 6\r\nmissed";
+    assert_eq!(bench.pass_on(NEXT_SERVER, CLIENT, frames), "missed");
+    bench.pass_on(CLIENT, NEXT_SERVER, INCR);
+    bench.pass_on(NEXT_SERVER, CLIENT, ":2\r\n");
+    // The server has counted the proxy's SUBSCRIBE.
+    assert_eq!(bench.pass_on(CLIENT, NEXT_SERVER, INCR), encode("holdfast:notice 2; INCR k"));
+}

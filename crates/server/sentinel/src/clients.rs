@@ -4,8 +4,8 @@ use crate::sentinel::Sentinel;
 use machine::{Action, CloseReason, ConnId, Instant, Now, Out, Peer};
 use session::acl::Violation;
 use session::{
-    Awaited, ClientFilter, ClientStats, ClientType, Handled, Mode, Replies, ServerContext, Session,
-    Topic, admission, describe, exists,
+    Awaited, ClientFilter, ClientStats, ClientType, Delivery, Handled, Mode, Replies,
+    ServerContext, Session, Topic, admission, describe, exists,
 };
 use wire::command::{Command, CommandId};
 use wire::reply::Reply;
@@ -313,8 +313,8 @@ impl Sentinel {
     }
 
     fn send_to(&mut self, own: Option<(u64, &mut Vec<u8>)>, out: &mut Out) {
-        let limit = MAX_OUTPUT as u64;
-        for conn in self.subscriptions.send(&self.sessions, own, &[], limit, out) {
+        let delivery = Delivery { barriers: &[], limit: MAX_OUTPUT as u64, position: 0 };
+        for conn in self.subscriptions.send(&self.sessions, own, &delivery, out) {
             self.sessions.disconnect(conn, out);
         }
     }

@@ -15,6 +15,10 @@ use testkit::connection::Connection;
 use testkit::measured::median;
 use testkit::{Certificates, Server};
 
+/// The scheduler updates the CPU time when a thread goes to sleep, which a server does shortly
+/// after its last reply.
+const SETTLING_TIME: Duration = Duration::from_millis(2);
+
 /// One case on one server, in one round.
 #[derive(Clone, Copy)]
 pub(crate) struct Sample {
@@ -78,7 +82,7 @@ pub(crate) fn rounds_with(
         eprintln!("round {} of {}", round + 1, shape.rounds);
         for (index, (server, load)) in servers.iter().zip(&mut loads).enumerate() {
             for (case, samples) in cases.iter().zip(&mut metrics[index].samples) {
-                let sample = sample(shape, *case, &value, server, load)
+                let sample = sample(shape, *case, &value, std::slice::from_ref(server), load)
                     .and_then(|sample| settle(index, server).map(|()| sample))
                     .with_context(|| format!("{} in {}", server.name, case.name()))?;
                 samples.push(sample);
@@ -118,31 +122,33 @@ pub(crate) fn send_all(client: &mut Connection, lines: impl Iterator<Item = Stri
     Ok(())
 }
 
-fn sample(
+/// Runs a case once. The CPU time is that of all these servers.
+pub(crate) fn sample(
     shape: &Shape,
     case: Case,
     value: &[u8],
-    server: &Server,
+    servers: &[Server],
     load: &mut Load,
 ) -> Result<Sample> {
-    let mut keys = Keys::random(shape.keys, u64::from(server.port));
+    let cpu_time = || servers.iter().map(|own| cpu::used_by(own.pid())).sum::<Result<Duration>>();
+    let mut keys = Keys::random(shape.keys, u64::from(servers[0].port));
     let mut work = Work { case, value, keys: &mut keys };
     let requests = case.requests(shape.seconds);
     load.verify(&mut work)?;
     // Warms up the caches with 5% of the requests, which are not measured.
     load.run(&mut work, requests / 20)?;
-    let before = cpu::used_by(server.pid())?;
+    let before = cpu_time()?;
     let (commands, elapsed) = load.run(&mut work, requests)?;
-    let used = settled(server.pid())?.saturating_sub(before);
+    std::thread::sleep(SETTLING_TIME);
+    let used = cpu_time()?.saturating_sub(before);
     Ok(Sample {
         throughput: commands as f64 / elapsed.as_secs_f64(),
         cpu: used.as_secs_f64() * 1e6 / commands as f64,
     })
 }
 
-/// Returns the CPU time after a pause. The scheduler updates it when a thread goes to sleep, which
-/// the server does shortly after its last reply.
+/// Returns the CPU time after a pause.
 pub(crate) fn settled(pid: u32) -> Result<Duration> {
-    std::thread::sleep(Duration::from_millis(2));
+    std::thread::sleep(SETTLING_TIME);
     cpu::used_by(pid)
 }

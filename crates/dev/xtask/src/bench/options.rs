@@ -65,6 +65,9 @@ pub(crate) struct Instead {
     /// Measure holdfast backup and holdfast mirror instead
     #[arg(long)]
     pub(crate) backup: bool,
+    /// Compare deployments and their proxy ports with those of this `holdfast` binary instead
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["acl", "tls"])]
+    pub(crate) release: Option<PathBuf>,
     /// Compare this many I/O threads with one, in Holdfast and in Valkey
     #[arg(long, value_name = "N", conflicts_with = "tls")]
     pub(crate) threads: Option<u8>,

@@ -1,6 +1,6 @@
 //! Clients behind a proxy port that stays up notice a failover only as a delay.
 
-use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect, query, tool};
+use super::{Deployment, PASSWORD, connect, expect, query, tool};
 use rustix::process::Signal;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -150,7 +150,7 @@ pub(super) fn run_through_failovers(
 }
 
 /// Ends the clients also if the test has failed.
-struct SetOnDrop<'f>(&'f AtomicBool);
+pub(super) struct SetOnDrop<'f>(pub(super) &'f AtomicBool);
 
 impl Drop for SetOnDrop<'_> {
     fn drop(&mut self) {
@@ -277,6 +277,42 @@ fn fetched_replies_wait_for_their_commit() {
 }
 
 #[test]
+fn a_new_log_waits_for_its_commit() {
+    let set = Deployment::start(3, "deployment-replicas 2\nlossless-lease 3000");
+    let (port, replicas) = (set.servers[set.primary()].port, set.with_role("replica"));
+    let mut proxy = connect(port);
+    proxy.line("DEPLOYMENT PROXIED RESUMABLE -");
+    set.signal(&replicas, Signal::STOP);
+    proxy.send(&requests(["DEPLOYMENT REPLIES OPEN", "CLIENT SETNAME asked"]));
+    expect(port, "CLIENT KILL NAME asked", ":1");
+    assert_eq!(proxy.rest(), "");
+    set.signal(&replicas, Signal::CONT);
+}
+
+/// The predecessor might return with a write that the empty answer has denied.
+#[test]
+fn a_primary_with_a_reserve_does_not_say_that_no_write_has_run() {
+    let mut set = Deployment::declare(3, "deployment-replicas 1\nmin-replicas-to-write 1");
+    for directive in ["deployment-witness-only yes", "", ""] {
+        set.add(directive);
+    }
+    set.settle();
+    let (primary, successor) = (set.primary(), set.servers[set.with_role("replica")[0]].port);
+    let mut old = connect(set.servers[primary].port);
+    old.line("DEPLOYMENT PROXIED RESUMABLE -");
+    let id = old.integer("DEPLOYMENT REPLIES OPEN");
+    set.signal(&[primary], Signal::STOP);
+    expect(successor, "INFO deployment", "deployment_role:primary");
+    expect(successor, "DBSIZE", ":0");
+    let mut new = connect(successor);
+    new.line("DEPLOYMENT PROXIED RESUMABLE -");
+    new.send(&requests([format!("DEPLOYMENT REPLIES FETCH {id} 0").as_str()]));
+    let reply = new.try_read().as_ref().map(show);
+    assert!(reply.as_ref().is_none_or(|own| own.starts_with("-NOREPLICAS")), "{reply:?}");
+    set.signal(&[primary], Signal::CONT);
+}
+
+#[test]
 fn a_primary_that_restarts_at_once_finds_the_reply_logs_in_its_aof() {
     let mut set = start("appendonly yes\nappendfsync always\nlossless-lease 3000", false);
     let (primary, replicas) = (set.primary(), set.with_role("replica"));
@@ -297,13 +333,12 @@ fn a_primary_that_restarts_at_once_finds_the_reply_logs_in_its_aof() {
 #[test]
 fn the_state_of_a_connection_continues_or_fails_as_its_client_expects() {
     let mut set = start("", false);
-    let [mut watching, mut queueing, mut blocked, mut tailing, mut subscriber] =
-        [(); 5].map(|()| connect(set.proxy(SPARE)));
+    let [mut watching, mut queueing, mut blocked, mut tailing] =
+        [(); 4].map(|()| connect(set.proxy(SPARE)));
     watching.ok("WATCH k");
     queueing.lines(&["HELLO 3", "CLIENT SETNAME worker", "MULTI", "INCR k"]);
     blocked.send(&requests(["BRPOP jobs 0"]));
     tailing.send(&requests(["XREAD BLOCK 0 STREAMS log $"]));
-    subscriber.line("SUBSCRIBE news");
     expect(set.proxy(SPARE), "INFO clients", "blocked_clients:2");
     set.replace_primary(Fault::Terminate);
 
@@ -311,7 +346,7 @@ fn the_state_of_a_connection_continues_or_fails_as_its_client_expects() {
     assert_eq!(queueing.lines(&["EXEC", "CLIENT GETNAME", "WAIT 2 0"]), ["[:1]", "worker", ":2"]);
     expect(set.proxy(SPARE), "LPUSH jobs first", ":1");
     assert_eq!(blocked.replies(1), ["[jobs first]"]);
-    assert_eq!((tailing.rest(), subscriber.rest()), (String::new(), String::new()));
+    assert_eq!(tailing.rest(), "");
 }
 
 #[test]
@@ -445,21 +480,6 @@ fn a_takeover_that_may_lose_writes_disconnects_the_clients_that_have_written() {
     }
     expect(set.servers[replicas[0]].port, "LOSSLESS TAKEOVER FORCE", "OK");
     assert!(writer.ask("INCR k").is_err());
-}
-
-#[test]
-fn a_subscriber_of_a_cluster_is_disconnected_when_its_node_goes_silent() {
-    let cluster = Deployment::start(4, TWO_SHARDS);
-    let entry = cluster.proxy(cluster.with_role("replica")[0]);
-    let mut subscriber = connect(entry);
-    subscriber.line("SUBSCRIBE news");
-    let has_it = |index: &usize| {
-        query(cluster.servers[*index].port, "PUBSUB NUMSUB news").unwrap().contains(":1")
-    };
-    let node = cluster.with_role("primary").into_iter().find(has_it).expect("a subscription");
-    cluster.signal(&[node], Signal::STOP);
-    assert_eq!(subscriber.rest(), "");
-    cluster.signal(&[node], Signal::CONT);
 }
 
 #[test]

@@ -54,6 +54,8 @@ fn its_clients_notice_no_failover_in_either_topology() {
         proxy.wait_until_ready();
         run_through_failovers(&mut set, proxy.port, false, &ALL_FAULTS);
         proxy.expect_page("/metrics", "holdfast_proxy_unknown_outcomes_total 0\n");
+        let successor = format!(" 127.0.0.1:{}\n", set.servers[set.primary()].port);
+        proxy.dir.wait_for_log(&successor);
         expect(proxy.port, "CONFIG SET maxmemory 1gb", "OK");
         set.servers.iter().for_each(|own| expect(own.port, "CONFIG GET maxmemory", "1073741824"));
     }

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::members::Member;
-use crate::message::{RecoveryReport, ToNode};
+use crate::message::{Lossless, RecoveryReport, ToNode};
 use crate::recovery::Recovery;
 use crate::rule::{Mark, Rule};
 use alloc::vec::Vec;
@@ -71,6 +71,7 @@ impl Cluster {
             Step::AwaitOperator => self.remind_operator(now, out),
             Step::Serve => {
                 let why = match report.start {
+                    _ if self.data.lossless != Lossless::Off => "the witnesses have elected it",
                     StartupData::Clean => "the files of a clean shutdown are complete",
                     StartupData::Restored => "the data files were restored",
                     _ if situation.outstanding => "no newer data arrived in cluster-node-timeout",

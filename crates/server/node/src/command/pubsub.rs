@@ -4,7 +4,7 @@ use crate::node::Node;
 use crate::request::RequestContext;
 use cluster::message::Message;
 use machine::{Out, OutputBarrier};
-use session::{Session, Topic};
+use session::{Delivery, Session, Topic};
 use wire::command::CommandId;
 use wire::reply::Reply;
 use wire::sentinel::HELLO_CHANNEL;
@@ -44,7 +44,9 @@ impl Node {
         }
         // A logged message is delivered only once its reply is committed, so it is never repeated.
         self.stream.on_effect();
-        let batch = self.held.record_message(session);
+        let is_in_history = self.keep_message(topic, args, cx.now.mono);
+        let is_kept = is_in_history || session.recorder().is_some();
+        let batch = self.held.record_message(is_kept, session);
         let reached = self.subscriptions.publish(topic, channel, message, batch.is_some());
         match &mut self.clustering {
             Some(clustering) => {
@@ -52,6 +54,7 @@ impl Node {
                 let message = Message { sharded: topic == Topic::Shard, channel, message };
                 clustering.publish(message, batch, session, cx.out);
             }
+            None if is_in_history => {}
             // A message published on a replica reaches only that replica's subscribers.
             None if self.role.is_replicating() || self.replica_links.replicas().is_empty() => {}
             None => self.stream.queue_message(args),
@@ -68,6 +71,7 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) -> bool {
         let Some((topic, begins)) = subscription(id) else { return false };
+        let start = cx.buffer.len();
         let mut reply = Reply::new(cx.buffer, session.protocol);
         if session.transaction.running.is_some() && id == CommandId::Ssubscribe {
             reply.error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
@@ -76,20 +80,32 @@ impl Node {
         } else {
             self.subscriptions.unsubscribe(topic, &args[1..], session, &mut reply);
         }
+        self.frame_confirmations(start, session, cx);
         true
     }
 
     /// Delivers pending messages. Those for the calling client go into its borrowed buffer.
     #[cold]
     pub(crate) fn send_messages(&mut self, own: Option<(&Session, &mut Vec<u8>)>, out: &mut Out) {
-        let limit = self.config.clients.output.pubsub.hard;
-        // Messages that reveal a write wait until it is on disk, and committed.
-        let synced = self.files.aof().unsynced_batch(&self.stream).map(OutputBarrier::Offset);
-        let barriers = [synced, self.held.barrier()];
+        // The batch in which a slow script has published ended without its messages.
+        self.commit_messages();
+        let barriers = self.message_barriers();
+        let delivery = self.delivery(&barriers);
         let own = own.map(|(session, buffer)| (session.id, buffer));
-        for conn in self.subscriptions.send(&self.sessions, own, &barriers, limit, out) {
+        for conn in self.subscriptions.send(&self.sessions, own, &delivery, out) {
             self.check_output(conn, out);
         }
+    }
+
+    /// Messages that reveal a write wait until it is on disk, and committed.
+    pub(crate) fn message_barriers(&self) -> [Option<OutputBarrier>; 2] {
+        let synced = self.files.aof().unsynced_batch(&self.stream).map(OutputBarrier::Offset);
+        [synced, self.held.barrier()]
+    }
+
+    pub(crate) fn delivery<'d>(&self, barriers: &'d [Option<OutputBarrier>]) -> Delivery<'d> {
+        let limit = self.config.clients.output.pubsub.hard;
+        Delivery { barriers, limit, position: self.message_position() }
     }
 
     /// PUBSUB.

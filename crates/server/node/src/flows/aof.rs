@@ -257,7 +257,7 @@ impl Node {
             .filter(|conn| out.is_gated(*conn))
             .collect();
         for conn in waiting {
-            self.sessions.disconnect(conn, out);
+            self.sessions.interrupt(conn, out);
         }
     }
 }

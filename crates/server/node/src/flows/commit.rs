@@ -164,11 +164,7 @@ impl Node {
     pub(crate) fn emit_stream(&mut self, now: Now, out: &mut Out) {
         self.primary_link.acknowledge(self.ack_offsets(), now.mono, out);
         self.answer_waits(now, out);
-        if self.stream.has_messages() && self.scripting.paused().is_none() {
-            // Messages follow the writes of the iteration or script, so a subscriber on a replica
-            // can read the data that a message refers to.
-            self.stream.emit_messages();
-        }
+        self.stream.emit_messages();
         self.statistics.traffic.repl_output += self.replica_links.feed(&mut self.stream, out);
     }
 

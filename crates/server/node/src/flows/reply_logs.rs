@@ -13,6 +13,8 @@ impl Node {
     #[inline]
     pub(crate) fn end_write_group(&mut self) {
         if self.stream.has_open_group() {
+            // A successor that has the reply to PUBLISH must have its message too.
+            self.stream.emit_messages();
             self.stream.end_group(&self.reply_table.take_note());
         }
     }

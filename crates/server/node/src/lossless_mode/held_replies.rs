@@ -20,6 +20,8 @@ pub(crate) struct HeldReplies {
     is_on: bool,
     batches: Batches,
     recent: RecentWrites,
+    /// The last batch with a pub/sub message that waits for it.
+    messages: u64,
     /// The clients that have read in this iteration without waiting for a batch.
     readers: Vec<ConnId>,
     /// The replication offset at the end of the last iteration.
@@ -35,8 +37,8 @@ impl Default for HeldReplies {
             is_on: false,
             batches: Batches::default(),
             recent: RecentWrites::default(),
+            messages: 0,
             readers: Vec::new(),
-
             end: 0,
             is_stuck: false,
             pressure: Backpressure::new(Awaited::HeldReplies, MAX_BYTES, warning),
@@ -77,17 +79,29 @@ impl HeldReplies {
         batch
     }
 
-    /// If a message that this client publishes now may reveal an uncommitted write, returns the
-    /// batch that it waits for. A transaction or script may have yet to make that write.
-    pub(crate) fn record_message(&mut self, session: &mut Session) -> Option<u64> {
+    /// If a message that this client publishes now has to be committed, returns the batch that it
+    /// waits for. That is the case if it `is_kept` for a failover, or may reveal an uncommitted
+    /// write. A transaction or script may have yet to make that write.
+    pub(crate) fn record_message(&mut self, is_kept: bool, session: &mut Session) -> Option<u64> {
         let follows_write = session.written.lossless > self.batches.ended();
-        let is_logged = session.recorder().is_some();
-        (self.is_on && (follows_write || is_logged || session.transaction.running.is_some())).then(
-            || {
-                session.written.lossless = self.batches.open();
-                session.written.lossless
-            },
-        )
+        if !self.is_on || !(is_kept || follows_write || session.transaction.running.is_some()) {
+            return None;
+        }
+        session.written.lossless = self.batches.open();
+        if is_kept {
+            self.hold_messages();
+        }
+        Some(session.written.lossless)
+    }
+
+    /// Makes the delivery of this iteration's messages wait for its batch.
+    pub(crate) fn hold_messages(&mut self) {
+        self.messages = self.batches.open();
+    }
+
+    /// Makes the client's next reply wait until those messages are committed.
+    pub(crate) fn await_messages(&self, session: &mut Session) {
+        session.written.lossless = session.written.lossless.max(self.messages);
     }
 
     /// Makes the client's next reply wait for this iteration's batch, which changes no key. With
@@ -97,9 +111,13 @@ impl HeldReplies {
             if is_write { self.batches.open_for_client() } else { self.batches.open() };
     }
 
-    /// Makes the client's next reply wait for every earlier write, and for its own held messages.
+    /// Makes the client's next reply wait for every earlier write and held message.
     pub(crate) fn await_all_writes(&self, session: &mut Session) {
-        session.written.lossless = session.written.lossless.max(self.recent.batch(None));
+        session.written.lossless = session.written.lossless.max(self.latest());
+    }
+
+    fn latest(&self) -> u64 {
+        self.recent.batch(None).max(self.messages)
     }
 
     /// The batches of the last writes.
@@ -123,9 +141,9 @@ impl HeldReplies {
         !self.is_stuck
     }
 
-    /// The barrier for output that may reveal any earlier write.
+    /// The barrier for output that may reveal any earlier write or held message.
     pub(crate) fn barrier(&self) -> Option<OutputBarrier> {
-        let latest = self.recent.batch(None);
+        let latest = self.latest();
         (latest > self.batches.ended()).then_some(OutputBarrier::Committed(latest))
     }
 
@@ -183,11 +201,7 @@ impl HeldReplies {
             sessions.iter().filter(|session| !session.closing || out.queued(session.conn) > 0);
         let held: Vec<ConnId> = held.filter(is_held).map(|session| session.conn).collect();
         for conn in &held {
-            sessions.disconnect(*conn, out);
-            if let Some(resumable) = sessions.get_mut(*conn).and_then(|own| own.resumable.as_mut())
-            {
-                resumable.is_retired = true;
-            }
+            sessions.interrupt(*conn, out);
         }
         held.len()
     }

@@ -4,7 +4,7 @@
 //! resumes at its start, and so does the stream forwarded to sub-replicas.
 
 use crate::replication_stream::ReplicationStream;
-use crate::reply_table::{GroupNote, is_group_complete};
+use crate::reply_table::{BEGIN_GROUP, GroupInput, GroupNote, scan_group};
 use std::sync::Arc;
 use wire::ProtocolError;
 use wire::command::{self, CommandId};
@@ -24,6 +24,8 @@ pub(crate) struct StreamDecoder {
     group: Option<Vec<OwnedCommand>>,
     /// A file may end inside a group, so only a link to a primary waits for the rest of one.
     awaits_groups: bool,
+    /// The input begins with an incomplete group, of which this many bytes have been scanned.
+    scanned: usize,
 }
 
 type OwnedCommand = Vec<Arc<[u8]>>;
@@ -128,7 +130,14 @@ impl StreamDecoder {
                         let end = batch.raw(i).as_ptr_range().end;
                         let end = end as usize - bytes.as_ptr() as usize;
                         let command_end = CommandEnd { more: false, end, inline: false };
-                        self.command(batch.args(i), &[], (command_end, bytes), &mut to);
+                        let group = self.group_after(batch.raw(i), &bytes[end..]);
+                        if let GroupInput::Partial(scanned) = group {
+                            // Waiting for the rest saves a copy of each argument.
+                            self.decoder.rewind();
+                            self.scanned = scanned;
+                            return Ok(Decoded { consumed: end - BEGIN_GROUP.len(), ..taken });
+                        }
+                        self.command(batch.args(i), &[], (command_end, group), &mut to);
                         if !self.has_queued() {
                             taken.complete = end;
                         }
@@ -151,7 +160,12 @@ impl StreamDecoder {
                     let args: Vec<&[u8]> = request.args.iter().map(|arg| &arg[..]).collect();
                     let command_end =
                         CommandEnd { more: false, end: taken.consumed, inline: typed };
-                    self.command(&args, &request.args, (command_end, bytes), &mut to);
+                    self.command(
+                        &args,
+                        &request.args,
+                        (command_end, GroupInput::Irregular),
+                        &mut to,
+                    );
                     if !self.has_queued() {
                         taken.complete = taken.consumed;
                     }
@@ -160,12 +174,23 @@ impl StreamDecoder {
         }
     }
 
-    /// Applies a command of `input`, or queues it until its transaction and its group are complete.
+    /// If a command begins a group in the usual way, examines the input that follows it.
+    #[inline]
+    fn group_after(&mut self, command: &[u8], rest: &[u8]) -> GroupInput {
+        if command == BEGIN_GROUP && self.awaits_groups && !self.has_queued() {
+            scan_group(rest, std::mem::take(&mut self.scanned).min(rest.len()))
+        } else {
+            GroupInput::Irregular
+        }
+    }
+
+    /// Applies a command, or queues it until its transaction and its group are complete. If it
+    /// begins a group, `input` tells how much of that has arrived.
     fn command(
         &mut self,
         args: &[&[u8]],
         bodies: &[Arc<[u8]>],
-        (command_end, input): (CommandEnd, &[u8]),
+        (command_end, input): (CommandEnd, GroupInput),
         to: &mut impl CommandSink,
     ) {
         let id = args.first().and_then(|name| command::lookup(name)).map(|spec| spec.id);
@@ -176,7 +201,7 @@ impl StreamDecoder {
         {
             let commands = self.group.take().unwrap_or_default();
             apply_all(&commands, CommandEnd { more: true, ..command_end }, to);
-            if note == GroupNote::Begin && !is_group_complete(&input[command_end.end..]) {
+            if note == GroupNote::Begin && input != GroupInput::Complete {
                 self.group = Some(Vec::new());
             }
         }
@@ -282,14 +307,20 @@ mod tests {
 
     #[test]
     fn writes_are_applied_only_together_with_their_replies() {
+        applies_only_whole("SET a 1");
+        // Its commands are copied while they arrive.
+        applies_only_whole("PING other");
+    }
+
+    fn applies_only_whole(first: &str) {
         let mut bytes = Vec::new();
-        for line in ["PING group", "SET a 1", "MULTI", "SET b 2", "EXEC", "PING replies\n"] {
+        for line in ["PING group", first, "MULTI", "SET b 2", "EXEC", "PING replies\n"] {
             wire::request::encode(&Vec::from_iter(line.split(' ')), &mut bytes);
         }
         for cut in 0..=bytes.len() {
             let (mut applier, mut stream) = (StreamDecoder::with_groups(), stream());
             let (mut applied, mut at) = (0, 0);
-            for end in [cut, bytes.len()] {
+            for end in [cut / 2, cut, bytes.len()] {
                 let part = &bytes[at..end];
                 let taken = applier.take(part, sink_fn(|_, _, _| applied += 1)).expect("commands");
                 applier.forward(part, &taken, &mut stream);

@@ -13,6 +13,8 @@ pub(crate) const BEGIN_GROUP: &[u8] = b"*2\r\n$4\r\nPING\r\n$5\r\ngroup\r\n";
 const PING: &[u8] = b"*2\r\n$4\r\nPING\r\n$";
 /// Begins the argument of the PING that ends a group.
 const END_PREFIX: &[u8] = b"replies\n";
+/// The most input that is left unread until the rest of its group has arrived.
+const MAX_AWAITED_LEN: usize = 4 << 20;
 
 /// What a PING of the primary means for a group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -49,19 +51,35 @@ pub(super) fn encode_end(records: &[u8]) -> Vec<u8> {
     note
 }
 
-/// Whether the input after the beginning of a group has all of that group, and a decoder will not
-/// stop for a large argument in it.
-pub(crate) fn is_group_complete(mut input: &[u8]) -> bool {
-    while let Ok(Some(len)) = ReplyScanner::default().find(input)
-        && len < BIG_BULK
-    {
-        let text = input.strip_prefix(PING).and_then(|rest| Some(split_line(rest)?.1));
-        if text.is_some_and(|text| text.starts_with(END_PREFIX)) {
-            return true;
+/// How much of a group has arrived.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum GroupInput {
+    /// All of it, and a decoder will not stop for a large argument in it.
+    Complete,
+    /// The rest is still to come. This many bytes need not be scanned again.
+    Partial(usize),
+    /// It is large, or has a PING that may end it in another way.
+    Irregular,
+}
+
+/// Examines the input after the beginning of a group, from offset `scanned` on.
+pub(crate) fn scan_group(input: &[u8], mut scanned: usize) -> GroupInput {
+    let mut has_other_ping = false;
+    loop {
+        let rest = &input[scanned..];
+        match ReplyScanner::default().find(rest) {
+            Ok(Some(len)) if len < BIG_BULK => scanned += len,
+            Ok(None) if !has_other_ping && input.len() < MAX_AWAITED_LEN => {
+                return GroupInput::Partial(scanned);
+            }
+            _ => return GroupInput::Irregular,
         }
-        input = &input[len..];
+        match rest.strip_prefix(PING).and_then(split_line) {
+            Some((_, text)) if text.starts_with(END_PREFIX) => return GroupInput::Complete,
+            Some(_) => has_other_ping = true,
+            None => {}
+        }
     }
-    false
 }
 
 fn split_line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {

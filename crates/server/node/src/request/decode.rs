@@ -206,7 +206,7 @@ impl Node {
         call: &Call<'_>,
         cx: &mut RequestContext<'_>,
     ) {
-        if self.count_request(session, call.request.args, cx.now) {
+        if self.count_request(session, call.request.args, cx) {
             self.run_logged((call.spec, cx.buffer.len()), session, cx, |node, session, cx| {
                 node.execute_as_named(session, call, cx);
             });
@@ -343,7 +343,7 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         let args: Vec<&[u8]> = request.args.iter().map(|arg| &arg[..]).collect();
-        if session.resumable.is_none() || self.count_request(session, &args, cx.now) {
+        if session.resumable.is_none() || self.count_request(session, &args, cx) {
             self.execute_stored(None, session, &args, &request.args, cx);
         }
     }

@@ -18,23 +18,10 @@ pub(crate) fn credentials<'a>(id: CommandId, args: &[&'a [u8]]) -> Option<[&'a [
     match (id, args) {
         (CommandId::Auth, [_, password]) => Some([DEFAULT_USER, password]),
         (CommandId::Auth, [_, user, password]) => Some([user, password]),
-        (CommandId::Hello, [_, _, options @ ..]) => hello_credentials(options),
+        (CommandId::Hello, _) => {
+            session::hello_options(args).filter_map(|option| option[1..].try_into().ok()).last()
+        }
         _ => None,
-    }
-}
-
-/// The last AUTH counts. A user, a password or a name may be that word too.
-fn hello_credentials<'a>(mut options: &[&'a [u8]]) -> Option<[&'a [u8]; 2]> {
-    let mut found = None;
-    loop {
-        options = match options {
-            [word, user, password, rest @ ..] if word.eq_ignore_ascii_case(b"auth") => {
-                found = Some([*user, *password]);
-                rest
-            }
-            [_, _, rest @ ..] => rest,
-            _ => return found,
-        };
     }
 }
 

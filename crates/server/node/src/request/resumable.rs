@@ -12,7 +12,7 @@ use std::borrow::Cow;
 use wire::command::{self, Command, CommandId};
 use wire::number::parse_u64;
 use wire::reply::Reply;
-use wire::resumable::{Notice, UNKNOWN_OUTCOME, is_plain_read};
+use wire::resumable::{Frame, Notice, UNKNOWN_OUTCOME, is_plain_read};
 
 const NO_LOG: &str = "ERR Only a resumable connection to a lossless primary has a reply log";
 /// A cluster's proxy asks again after this error, here or at the next primary.
@@ -30,8 +30,9 @@ impl Node {
         &mut self,
         session: &mut Session,
         args: &[&[u8]],
-        now: Now,
+        cx: &mut RequestContext<'_>,
     ) -> bool {
+        let now = cx.now;
         match (Notice::parse(args), session.recorder()) {
             (None, recorder) => {
                 if let Some(recorder) = recorder {
@@ -47,6 +48,10 @@ impl Node {
                 self.end_reply_log(session, now.mono);
                 session.resumable = None;
             }
+            (Some(Notice::FrameMessages), _) => {
+                session.resumable.get_or_insert_default().wants_frames = true;
+            }
+            (Some(Notice::CatchUp(position)), _) => self.catch_up(position, session, cx),
             (Some(_), None) => {}
         }
         false
@@ -177,7 +182,7 @@ impl Node {
         Ok(())
     }
 
-    fn is_serving_primary(&self) -> bool {
+    pub(crate) fn is_serving_primary(&self) -> bool {
         self.role.is_primary() && self.lossless.is_serving()
     }
 
@@ -255,8 +260,9 @@ fn record<'r>(
         recorder.omits_transaction || matches!(family, Some(CommandId::Config | CommandId::Acl));
     recorder.omits_transaction = is_secret && is_queueing;
     let reply = reply(recorder.max_reply_len(has_written));
-    let is_pending = reply.as_ref().is_some_and(|reply| reply.is_empty());
-    let reply = reply.as_deref().filter(|_| !is_secret);
+    let reply = reply.as_deref().and_then(Frame::plain_reply);
+    let is_pending = reply.is_some_and(<[u8]>::is_empty);
+    let reply = reply.filter(|_| !is_secret);
     if waiting.is_for(Awaited::Script) {
         recorder.add_part(reply);
     } else if !is_pending {

@@ -2,6 +2,7 @@
 
 use super::replica_reads::Offer;
 use super::{Forwarder, MAX_QUEUED, Origin};
+use crate::client::Client;
 use crate::client_state::{Disconnect, INVALIDATE_ALL};
 use crate::pairs::End;
 use crate::resumption::Output;
@@ -68,7 +69,23 @@ impl Forwarder {
                 self.finished(conn, now, out);
                 return Ok(bytes.len());
             }
-            let taken = client.on_input(&bytes[at..], is_reading, now, &mut own_requests)?;
+            // Most requests need nothing else from this loop, and are queued in one piece.
+            let (start, is_plain) =
+                (at, self.drain_end.is_none() && !client.state.prefers_replica());
+            let taken = loop {
+                match client.on_input(&bytes[at..], is_reading, now, &mut own_requests) {
+                    Ok(Some(len))
+                        if is_plain && own_requests.is_empty() && at + len < bytes.len() =>
+                    {
+                        at += len;
+                    }
+                    taken => break taken,
+                }
+            };
+            if at > start {
+                out.queue(server, &bytes[start..at]);
+            }
+            let taken = taken?;
             if !own_requests.is_empty() {
                 out.queue(server, &own_requests);
                 own_requests.clear();
@@ -106,18 +123,15 @@ impl Forwarder {
         if was_interrupted && out.is_disconnected(conn) {
             return Err(Disconnect);
         }
-        let mut output = Output::default();
-        let taken = client.on_output(bytes, now, &mut output);
-        out.queue(conn, output.to_client);
-        let taken = taken?;
+        let mut taken = 0;
+        loop {
+            let len = pass_output(client, (conn, server), &bytes[taken..], now, out)?;
+            taken += len;
+            if len == 0 || taken == bytes.len() || !client.state.is_subscriber() {
+                break;
+            }
+        }
         self.outcomes.resumed += u64::from(was_interrupted && !client.is_interrupted());
-        if output.invalidates_all {
-            client.state.is_between_replies().then_some(()).ok_or(Disconnect)?;
-            out.queue(conn, INVALIDATE_ALL);
-        }
-        if !output.to_server.is_empty() {
-            out.queue_owned(server, output.to_server);
-        }
         if client.is_blocked() {
             return Ok(taken);
         }
@@ -132,6 +146,29 @@ impl Forwarder {
         }
         Ok(taken)
     }
+}
+
+/// Lets a client take some of its server's output, and sends what results. Returns how much.
+#[inline]
+fn pass_output(
+    client: &mut Client,
+    (conn, server): (ConnId, ConnId),
+    bytes: &[u8],
+    now: Instant,
+    out: &mut Out,
+) -> Result<usize, Disconnect> {
+    let mut output = Output::default();
+    let taken = client.on_output(bytes, now, &mut output);
+    out.queue(conn, output.to_client);
+    let taken = taken?;
+    if output.invalidates_all {
+        client.state.is_between_replies().then_some(()).ok_or(Disconnect)?;
+        out.queue(conn, INVALIDATE_ALL);
+    }
+    if !output.to_server.is_empty() {
+        out.queue_owned(server, output.to_server);
+    }
+    Ok(taken)
 }
 
 /// Stops reading from one end while too much is queued for the other. Returns whether it has.

@@ -2,6 +2,7 @@
 
 use crate::client_state::{find_command, pins};
 use machine::Span;
+use session::gate::is_subscription;
 use wire::command::{self, Command, CommandId, flag};
 use wire::number::{parse_f64, parse_u64};
 use wire::reply_scanner::StreamScanner;
@@ -20,6 +21,8 @@ pub(crate) enum Kind {
     Login,
     /// It may have an effect that no reply log records.
     Unrepeatable,
+    /// It subscribes or unsubscribes. That is harmless if the server replies with a frame.
+    Subscription,
     /// It ties the client to its server for good.
     Binding,
 }
@@ -53,6 +56,7 @@ impl Kind {
             | Id::ClientList
             | Id::ClientNoEvict
             | Id::Role => Kind::Harmless,
+            _ if is_subscription(command) => Kind::Subscription,
             _ if command.id == Id::ClientId || pins(command) => Kind::Binding,
             _ if command.flags.has(flag::ADMIN) => Kind::Unrepeatable,
             _ => Kind::Harmless,
@@ -97,10 +101,11 @@ impl<'r> Blocking<'r> {
         (timeout < words.len()).then_some(Blocking { id, words, timeout })
     }
 
-    /// Whether it waits for entries after the last one. Another server would skip those that were
-    /// added meanwhile.
-    pub(super) fn reads_new_entries(&self) -> bool {
-        self.id == CommandId::Xread && self.words.iter().any(|word| *word == b"$")
+    /// Whether a request waits for entries after the last one. Another server would skip those that
+    /// were added meanwhile.
+    pub(crate) fn reads_new_entries(request: &'r [u8]) -> bool {
+        Blocking::parse(request)
+            .is_some_and(|own| own.id == CommandId::Xread && own.words.contains(&&b"$"[..]))
     }
 
     /// The request with the time that is left after `elapsed`, unless it waits without a limit.

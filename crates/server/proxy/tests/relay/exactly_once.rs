@@ -168,3 +168,15 @@ fn a_former_primary_that_is_a_replica_now_does_not_delay_the_error() {
     rig.restart(1);
     assert!(rig.after(1000, &client).ends_with(IN_DOUBT));
 }
+
+#[test]
+fn a_read_of_new_stream_entries_does_not_begin_again() {
+    for (id, is_repeated) in [("$", false), ("7-0", true)] {
+        let (mut rig, client) = logging(&["XREAD"]);
+        assert_eq!(rig.ask(&client, &format!("XREAD BLOCK 0 STREAMS log {id}")), "");
+        fail_over(&mut rig, "");
+        assert_eq!(rig.after(1000, &client).is_empty(), !is_repeated);
+        let has_reconnected = client.borrow().connections > 1;
+        assert_eq!((rig.heard(2, "XREAD") > 0, has_reconnected), (is_repeated, !is_repeated));
+    }
+}

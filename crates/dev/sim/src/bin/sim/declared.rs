@@ -20,6 +20,7 @@ mod plan;
 mod pods;
 mod settings;
 mod sick_host;
+mod subscriber;
 mod unfit_copy;
 
 use crate::deployment::Outcome;

@@ -126,7 +126,7 @@ impl Node {
         if self.clustering.is_some() {
             let waited = now.mono.since(since);
             // The successor has stopped too.
-            let is_alone = self.primary_link.link().is_none() && waited >= RESPONSE_TIMEOUT;
+            let is_alone = self.primary_link.conn().is_none() && waited >= RESPONSE_TIMEOUT;
             return is_alone || self.primary_link.is_up() && waited >= REDIRECT_TIME;
         }
         // Writers wait until they are disconnected, instead of getting READONLY.

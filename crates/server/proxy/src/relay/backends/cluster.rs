@@ -32,6 +32,8 @@ pub(crate) struct Cluster {
     refresh: SlotRefresh,
     /// The slot map of the node that embeds this proxy. If set, no other node is queried.
     own_map: Option<Vec<u8>>,
+    /// The primaries that a proxy without such a node has last logged.
+    logged: Vec<u32>,
     /// Present if that node's deployment shares its settings.
     pub(super) deployment: Option<Deployment>,
 }
@@ -187,7 +189,8 @@ impl Cluster {
         };
         let ranges: Vec<_> = ranges.into_iter().map(with_index).collect();
         if !ranges.is_empty() {
-            return self.set_slots(&ranges, now);
+            self.set_slots(&ranges, now);
+            return self.log_new_primaries(links, out);
         }
         if is_error(reply) && self.refresh.failures == 0 {
             let why = String::from_utf8_lossy(&reply[1..]);
@@ -199,6 +202,18 @@ impl Cluster {
         self.refresh.asked = None;
         self.refresh.due = now + Span(MIN_REFRESH_DELAY.0 << self.refresh.failures.min(5));
         self.refresh.failures += 1;
+    }
+
+    /// Shows a failover in the log of `holdfast proxy --deployment`.
+    fn log_new_primaries(&mut self, links: &Links, out: &mut Out) {
+        if !self.seeds.is_deployment || self.own_map.is_some() {
+            return;
+        }
+        for server in self.servers.iter().filter(|server| !self.logged.contains(server)) {
+            let Target { host, port } = links.target(*server);
+            out.log(Level::Notice, format_args!("The primary of a shard is now {host}:{port}"));
+        }
+        self.logged.clone_from(&self.servers);
     }
 
     /// Applies a MOVED redirect.

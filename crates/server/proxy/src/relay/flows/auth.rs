@@ -195,21 +195,12 @@ fn credentials(id: CommandId, args: &[&[u8]]) -> Option<(Credentials, Option<Vec
             _ => None,
         };
     }
-    // As on a server, the last AUTH counts, and the argument of SETNAME is not an option.
-    let (mut kept, mut rest) = (args.get(..2)?.to_vec(), &args[2..]);
-    let mut found = None;
-    while !rest.is_empty() {
-        rest = match rest {
-            [word, user, password, rest @ ..] if word.eq_ignore_ascii_case(b"auth") => {
-                found = Some(of(Some(user), password));
-                rest
-            }
-            _ => {
-                let (option, rest) = rest.split_at(rest.len().min(2));
-                kept.extend(option);
-                rest
-            }
-        };
+    let (mut kept, mut found) = (args.get(..2)?.to_vec(), None);
+    for option in session::hello_options(args) {
+        match option {
+            [_, user, password] => found = Some(of(Some(user), password)),
+            _ => kept.extend(option),
+        }
     }
     Some((found?, Some(kept.into_iter().map(<[u8]>::to_vec).collect())))
 }

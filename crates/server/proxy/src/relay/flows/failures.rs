@@ -7,7 +7,7 @@ use crate::relay::links::{Link, LinkId, LostRequest};
 use crate::relay::login::LoginId;
 use crate::relay::request::{PendingRequest, Recipient, RequestId};
 use crate::relay::retries::{Cause, Retry};
-use crate::resumption::{Kind, kinds_of};
+use crate::resumption::{Blocking, Kind, kinds_of};
 use machine::{NetError, Now, Out, Span};
 use wire::command::CommandId;
 
@@ -86,6 +86,16 @@ impl Relay {
             None => OUTCOME_UNKNOWN.to_vec(),
         };
         while let Some(mut request) = link.take_lost(now.mono) {
+            if let Recipient::Client(RequestId { client, .. }) = request.pending.recipient
+                && is_cluster
+                && link.was_ready()
+                && Blocking::reads_new_entries(&request.bytes)
+                && self.clients.get(client).is_some()
+            {
+                // Like a subscriber, the client has to learn that it may have missed something.
+                out.close_after_flush(client.conn);
+                continue;
+            }
             request.is_in_doubt &= outcome != Outcome::NotRun
                 || !kinds_of(&request.bytes).all(Kind::is_covered_by_log);
             self.retry_or_fail((id, front, login), request, &error, now, out);

@@ -5,6 +5,7 @@
 //! has not run, has run out of order, or has been lost after its acknowledgement.
 
 use super::pods::{PROXY_PORT, Site};
+use super::subscriber::News;
 use crate::client::{Client, Connection};
 use crate::deployment::Outcome;
 use crate::partitions::separate;
@@ -22,7 +23,7 @@ use wire::value::Value;
 const TIMEOUT: Span = Span::secs(60);
 /// The server whose proxy stays up in [`Site::fail_primary`]. In a replica set, it begins as the
 /// spare.
-const PROXY_HOST: usize = 3;
+pub(super) const PROXY_HOST: usize = 3;
 
 /// What these clients have seen.
 #[derive(Default)]
@@ -33,13 +34,14 @@ pub(super) struct Observations {
     /// The numbers in the strict clients' queue so far, and those that have been popped.
     pushed: u64,
     popped: u64,
+    pub(super) news: Rc<RefCell<News>>,
     violation: Option<String>,
 }
 
 impl Observations {
     /// Invariant: each request runs exactly once, unless its client is told otherwise.
     pub(super) fn check(&self) -> Outcome<()> {
-        self.violation.clone().map_or(Ok(()), Err)
+        self.violation.clone().map_or_else(|| self.news.borrow().check(), Err)
     }
 }
 
@@ -56,8 +58,9 @@ enum Expected {
     Executed {
         is_watched: bool,
     },
-    /// The length of the queue after the next number, and the oldest number.
+    /// The length of the queue, or the number of subscribers.
     Pushed,
+    /// The oldest number in the queue.
     Popped,
 }
 
@@ -130,6 +133,12 @@ impl CountingClient {
                 let mut observations = self.observations.borrow_mut();
                 observations.pushed += 1;
                 add(format!("RPUSH queue {}", observations.pushed), Expected::Pushed);
+            }
+            7 if self.is_strict && self.is_producer && !self.is_cluster => {
+                let observations = self.observations.borrow();
+                let mut news = observations.news.borrow_mut();
+                news.published += 1;
+                add(format!("PUBLISH news {}", news.published), Expected::Pushed);
             }
             _ => add(format!("INCR {key}"), Expected::Incremented),
         }
@@ -254,13 +263,19 @@ pub(super) enum Failure {
     Partition,
     /// Only its connections to the proxy's host are reset.
     Reset,
+    FullDisk,
+    FailingDisk,
+    StalledDisk,
 }
 
 impl Failure {
-    pub(super) const ALL: [Failure; 7] = {
+    /// The failures that a cluster's proxy hides too.
+    pub(super) const COMMON: [Failure; 7] = {
         use Failure::{Failover, Kill, Partition, PowerLoss, Reset, Suspension, Terminate};
         [Kill, PowerLoss, Terminate, Failover, Suspension, Partition, Reset]
     };
+    pub(super) const DISKS: [Failure; 3] =
+        [Failure::FullDisk, Failure::FailingDisk, Failure::StalledDisk];
     /// Those that need no other copy to take over.
     const HARMLESS: [Failure; 3] = [Failure::Suspension, Failure::Partition, Failure::Reset];
 }
@@ -292,12 +307,21 @@ impl Site {
 
     fn begin_strict_clients(&mut self) -> Outcome<()> {
         self.sets[0].observations.borrow_mut().is_strict = true;
-        self.await_popped_numbers()
+        self.await_popped_numbers()?;
+        self.news().borrow_mut().must_continue = true;
+        Ok(())
+    }
+
+    fn news(&self) -> Rc<RefCell<News>> {
+        Rc::clone(&self.sets[0].observations.borrow().news)
     }
 
     fn fail_now(&mut self, failure: Failure) -> Outcome<()> {
         self.inflict(failure)?;
         if self.rng.one_in(2) {
+            // The server that has just restarted may be the next primary.
+            let restarts = [Failure::Kill, Failure::PowerLoss, Failure::Terminate];
+            self.news().borrow_mut().must_continue &= !restarts.contains(&failure);
             let second = self.rng.pick(&Failure::HARMLESS);
             self.inflict(second)?;
         }
@@ -307,7 +331,11 @@ impl Site {
     fn await_popped_numbers(&mut self) -> Outcome<()> {
         let target = self.sets[0].observations.borrow().pushed + 3;
         let is_done = |site: &Site| site.sets[0].observations.borrow().popped >= target;
-        self.wait_until("the consumer gets no more numbers", is_done).map(drop)
+        self.wait_until("the consumer gets no more numbers", is_done)?;
+        let (news, is_cluster) = (self.news(), self.plan.shape.is_cluster);
+        let published = news.borrow().published;
+        let is_done = |_: &Site| is_cluster || news.borrow().received > published;
+        self.wait_until("the subscriber gets no more numbers", is_done).map(drop)
     }
 
     /// A primary that is not on [`PROXY_HOST`]. In a cluster, it has a replica that can take over.
@@ -357,6 +385,9 @@ impl Site {
             Failure::Suspension => self.world.pause(process),
             Failure::Partition => separate(&mut self.world, &[host], &hosts, World::cut),
             Failure::Reset => self.world.reset(host, pods[PROXY_HOST].host),
+            Failure::FullDisk => self.world.fill_disk(host, true),
+            Failure::FailingDisk => self.world.fail_disk(host, true),
+            Failure::StalledDisk => self.world.stall_disk(host, Span::secs(3)),
         }
         let limit = match failure {
             // A supervisor may restart the process before a replica takes over.
@@ -373,10 +404,14 @@ impl Site {
             self.run(Span::millis(2))?;
         }
         self.world.heal_all();
+        self.world.fill_disk(host, false);
+        self.world.fail_disk(host, false);
         self.sets[0].pods.iter().for_each(|pod| drop(pod.command.take()));
         if failure == Failure::Suspension {
             self.world.resume(process);
         } else if !self.sets[0].pods[number].is_running(&self.world) {
+            let is_replaced = running.iter().any(|other| is_successor(self, *other));
+            self.news().borrow_mut().must_continue &= is_replaced;
             self.start(0, number);
         }
         Ok(())
@@ -387,18 +422,76 @@ impl Site {
 mod tests {
     use super::super::plan::Plan;
     use super::*;
+    use crate::server::PORT;
     use crate::setup::Console;
-    use machine::Signal;
+    use machine::{Address, Signal};
     use sim::local_client::request;
 
-    #[test]
-    fn a_worker_on_the_port_of_a_stopping_primary_records_its_last_job() {
-        let mut site = Site::new(&Plan { latency: 200, ..Plan::with_failovers(1) });
+    fn formed(plan: Plan) -> Site {
+        let mut site = Site::new(&Plan { latency: 200, ..plan });
         for number in 0..=PROXY_HOST {
             site.configure(0, number);
             site.start(0, number);
         }
         site.settle(0).expect("the deployment forms");
+        site
+    }
+
+    fn one_shard(seed: u64) -> Site {
+        let shape = Shape { is_cluster: true, shards: 1, replicas: 2 };
+        formed(Plan { shape, ..Plan::with_cluster_failovers(seed) })
+    }
+
+    /// Returns whether the condition has held within this time.
+    fn holds_within(site: &mut Site, limit: Span, holds: impl Fn(&Site) -> bool) -> bool {
+        let end = site.world.time() + limit.0;
+        while !holds(site) && site.world.time() < end {
+            site.run(Span::millis(1)).expect("no invariant is violated");
+        }
+        holds(site)
+    }
+
+    /// The request for the pause reaches the suspended data plane together with logged writes.
+    #[test]
+    fn a_manual_failover_waits_for_an_offset_at_the_end_of_a_group() {
+        let mut site = one_shard(1);
+        site.begin_strict_clients().expect("the clients work");
+        for _ in 0..6 {
+            let old = site.primaries().pop_first().expect("a primary");
+            let process = site.sets[0].pods[old].process.expect("it is running");
+            site.world.pause(process);
+            // Its other state machines, which include the control plane, keep running.
+            site.world.resume(Address(process.0 + 1));
+            site.run(Span::millis(20)).expect("no invariant is violated");
+            let replica = (0..PROXY_HOST).find(|number| *number != old).expect("a replica");
+            let console = Console::start(&mut site.world, site.sets[0].pods[replica].host, PORT);
+            console.send(&mut site.world, request("CLUSTER FAILOVER"));
+            site.run(Span::millis(60)).expect("no invariant is violated");
+            site.world.resume(process);
+            let is_replaced = |site: &Site| site.report(old).is_some_and(|own| own.is_replica);
+            assert!(holds_within(&mut site, Span::secs(2), is_replaced));
+            site.settle(0).expect("the cluster settles");
+        }
+    }
+
+    #[test]
+    fn a_former_primary_does_not_wait_for_a_successor_that_has_stopped_too() {
+        let mut site = one_shard(1);
+        let old = site.primaries().pop_first().expect("a primary");
+        let processes = Vec::from_iter(site.sets[0].pods.iter().filter_map(|pod| pod.process));
+        site.world.signal(processes[old], Signal::Terminate);
+        let is_replaced = |site: &Site| site.report(old).is_some_and(|own| own.primary.is_some());
+        assert!(holds_within(&mut site, Span::secs(2), is_replaced));
+        for process in processes.iter().filter(|process| **process != processes[old]) {
+            site.world.kill(*process);
+        }
+        let has_exited = |site: &Site| !site.world.is_alive(processes[old]);
+        assert!(holds_within(&mut site, Span::secs(2), has_exited));
+    }
+
+    #[test]
+    fn a_worker_on_the_port_of_a_stopping_primary_records_its_last_job() {
+        let mut site = formed(Plan::with_failovers(1));
         let pod = &site.sets[0].pods[site.primaries().pop_first().expect("a primary")];
         let (host, process) = (pod.host, pod.process.expect("it is running"));
         let [popping, recording] =

@@ -13,6 +13,7 @@ pub(super) struct Plan {
     pub(super) has_operator: bool,
     /// The nodes of a cluster have proxy ports, as those of a replica set always do.
     pub(super) has_cluster_proxies: bool,
+    pub(super) has_subscriber: bool,
     pub(super) shape: Shape,
     /// Servers beyond those that hold data.
     pub(super) spares: usize,
@@ -99,6 +100,7 @@ impl Plan {
             seed,
             has_operator: false,
             has_cluster_proxies: false,
+            has_subscriber: false,
             shape,
             spares: usize::from(rng.one_in(3)),
             persistence,
@@ -163,8 +165,13 @@ impl Plan {
 
     /// Three copies, and a spare whose proxy port has the clients that must notice no failover.
     pub(super) fn with_failovers(seed: u64) -> Self {
+        let failures = [&Failure::COMMON[..], &Failure::DISKS].concat();
+        Plan { has_subscriber: true, ..Plan::with_failures(seed, &failures) }
+    }
+
+    fn with_failures(seed: u64, failures: &[Failure]) -> Self {
         let mut rng = SimRng::new(seed ^ 0x6f6e_6365);
-        let failures = (0..3).map(|_| Event::FailedPrimary(rng.pick(&Failure::ALL)));
+        let failures = (0..3).map(|_| Event::FailedPrimary(rng.pick(failures)));
         Plan {
             shape: Shape { is_cluster: false, shards: 1, replicas: 2 },
             spares: 1,
@@ -180,7 +187,8 @@ impl Plan {
     /// The same for a cluster. Some of its primaries fail while their slots migrate.
     pub(super) fn with_cluster_failovers(seed: u64) -> Self {
         let mut rng = SimRng::new(seed ^ 0x736c_6f74);
-        let mut plan = Plan { has_cluster_proxies: true, ..Plan::with_failovers(seed) };
+        let mut plan =
+            Plan { has_cluster_proxies: true, ..Plan::with_failures(seed, &Failure::COMMON) };
         plan.shape = Shape { is_cluster: true, shards: rng.pick(&[1, 2]), replicas: 2 };
         for (event, _) in &mut plan.events {
             if let Event::FailedPrimary(failure) = *event

@@ -1,9 +1,10 @@
 //! The hosts, their addresses and DNS, as an orchestrator would manage them.
 
 use super::client::{PodClient, Progress};
-use super::exactly_once::{CountingClient, Observations};
+use super::exactly_once::{CountingClient, Observations, PROXY_HOST};
 use super::plan::Plan;
 use super::settings::{Ledger, SettingsClient};
+use super::subscriber::NewsSubscriber;
 use crate::client;
 use crate::invariants::History;
 use crate::lossless::Persistence;
@@ -360,6 +361,11 @@ impl Site {
             for client in CountingClient::all(observations, number, is_cluster) {
                 pod.clients.push(client::start(world, pod.host, client));
             }
+        }
+        if set == 0 && number == PROXY_HOST && self.plan.has_subscriber {
+            let is_resp3 = self.plan.seed.is_multiple_of(2);
+            let subscriber = NewsSubscriber::new(&observations.borrow().news, is_resp3);
+            pod.clients.push(client::start(world, pod.host, subscriber));
         }
         if self.plan.has_operator {
             let console = Console::start(world, pod.host, PORT);

@@ -1,0 +1,151 @@
+//! Lets a replica set's proxy continue its subscribers on the next primary, without a missing or a
+//! repeated message. See docs/internals/exactly-once.md.
+
+use crate::message_history::Demand;
+use crate::node::Node;
+use crate::request::{RequestContext, retire};
+use machine::{Instant, Out};
+use session::{Session, Topic};
+use wire::reply::Reply;
+use wire::resumable::{Frame, FrameKind};
+
+const NO_HISTORY: &str = "ERR This server does not have the messages after that position";
+/// A subscriber gets a message once for each matching pattern, so this may exceed the history.
+const MAX_MISSED_LEN: usize = 8 << 20;
+
+impl Node {
+    #[inline]
+    fn may_lead_message_history(&self) -> bool {
+        self.role.is_primary() && self.clustering.is_none() && self.held.is_on()
+    }
+
+    #[inline]
+    fn leads_message_history(&self) -> bool {
+        self.reply_table.messages.is_on() && self.may_lead_message_history()
+    }
+
+    /// The position for a frame. The messages of a script that has yielded are not replicated yet.
+    pub(crate) fn message_position(&self) -> u64 {
+        let is_known = self.leads_message_history() && self.scripting.paused().is_none();
+        if is_known { self.reply_table.messages.position() } else { 0 }
+    }
+
+    /// Begins, continues or ends the history, and sends the replicas its position if that is due.
+    fn lead_message_history(&mut self, now: Instant) {
+        let demand = match self.subscriptions.framed_count() {
+            _ if self.held.is_stuck() && !self.retirements.expects_failover(now) => {
+                Demand::Impossible
+            }
+            0 => Demand::NoSubscriber,
+            _ => Demand::Subscribers,
+        };
+        let is_wanted = self.reply_table.messages.is_on()
+            || demand == Demand::Subscribers && self.is_serving_primary() && !self.held.is_stuck();
+        if !is_wanted || !self.may_lead_message_history() || self.pause.stops_stream() {
+            return;
+        }
+        let state = (demand, self.replica_links.replicas().joins());
+        if let Some(note) = self.reply_table.messages.lead(state, || self.random.number(), now) {
+            self.stream.queue_message(&[b"PING", note.as_bytes()]);
+            self.commit_messages();
+        }
+    }
+
+    /// Makes the queued messages part of this iteration's commit, and their delivery wait for it.
+    /// So the next primary has every message that a subscriber or a publisher has seen.
+    pub(crate) fn commit_messages(&mut self) {
+        if self.stream.has_messages() && self.leads_message_history() {
+            self.stream.begin_group();
+            self.held.hold_messages();
+        }
+    }
+
+    /// Replicates a client's PUBLISH or SPUBLISH and adds it to the history. Returns false if this
+    /// server leads none.
+    #[inline]
+    pub(crate) fn keep_message(&mut self, topic: Topic, args: &[&[u8]], now: Instant) -> bool {
+        if self.leads_message_history() {
+            self.lead_message_history(now);
+        }
+        let is_kept = self.leads_message_history();
+        if is_kept {
+            self.reply_table.messages.push(topic, args[1], args[2]);
+            self.stream.queue_message(args);
+            self.commit_messages();
+        }
+        is_kept
+    }
+
+    /// Runs at the end of an event-loop iteration, after its messages have been sent.
+    #[inline]
+    pub(crate) fn advance_message_history(&mut self, now: Instant, out: &mut Out) {
+        let subscribers = self.subscriptions.framed_count();
+        if subscribers > 0 || self.reply_table.messages.is_on() {
+            self.lead_message_history(now);
+            if self.role.is_primary() && self.reply_table.messages.take_refresh(subscribers) {
+                let barriers = self.message_barriers();
+                self.subscriptions.send_position(&self.sessions, &self.delivery(&barriers), out);
+            }
+        }
+    }
+
+    /// Puts the confirmations at `start` into a frame, if the client's proxy has asked for that.
+    pub(crate) fn frame_confirmations(
+        &mut self,
+        start: usize,
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        if session.resumable.as_ref().is_some_and(|own| own.wants_frames)
+            && session.transaction.running.is_none()
+        {
+            self.subscriptions.frame_messages(session);
+            self.lead_message_history(cx.now.mono);
+            self.frame(FrameKind::Confirmations, start, session, cx);
+        }
+    }
+
+    fn frame(
+        &mut self,
+        kind: FrameKind,
+        start: usize,
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let (position, len) = (self.message_position(), cx.buffer.len() - start);
+        cx.buffer.splice(start..start, Frame { kind, position, len }.encode());
+        if position != 0 {
+            self.held.await_messages(session);
+        }
+    }
+
+    /// Sends a subscriber, which has just subscribed again, its messages after a position.
+    #[cold]
+    pub(crate) fn catch_up(
+        &mut self,
+        position: u64,
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        if !self.is_serving_primary() {
+            return retire(session);
+        }
+        // The proxy discards what precedes this reply.
+        self.send_messages(Some((session, cx.buffer)), cx.out);
+        let start = cx.buffer.len();
+        let has_subscribed = session.push.subscribed.is_some();
+        let missed = has_subscribed.then(|| self.reply_table.messages.after(position)).flatten();
+        let is_complete = missed.is_some_and(|mut missed| {
+            missed.all(|message| {
+                self.subscriptions.encode_for(session, message, cx.buffer);
+                cx.buffer.len() - start <= MAX_MISSED_LEN
+            })
+        });
+        if is_complete {
+            self.frame(FrameKind::Missed, start, session, cx);
+        } else {
+            self.discard_reply(start, cx);
+            Reply::new(cx.buffer, session.protocol).error(NO_HISTORY);
+        }
+    }
+}

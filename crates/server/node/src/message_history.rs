@@ -1,0 +1,289 @@
+//! The latest pub/sub messages of a replica set, with which a proxy continues its subscribers on the
+//! next primary. See docs/internals/exactly-once.md.
+//!
+//! The primary and its replicas give each message the same position: the one after that of the
+//! previous message. Each primary begins at a random position. So a server that has a subscriber's
+//! position also has the messages that have led to it.
+
+use machine::{Instant, Span};
+use session::Topic;
+use std::collections::VecDeque;
+use wire::number::parse_u64;
+
+/// The most bytes that are kept.
+const MAX_BYTES: usize = 2 << 20;
+/// What an entry takes in addition to its channel and message.
+const ENTRY_OVERHEAD: usize = 64;
+/// After this many bytes, idle subscribers are sent the position, before theirs is dropped.
+const REFRESH_BYTES: usize = MAX_BYTES / 4;
+/// How long a primary keeps the history without a subscriber. A proxy gives up long before that.
+const LIFETIME: Span = Span::secs(60);
+/// Begins the argument of the PING that sets the position: `messages PREVIOUS NEXT`.
+const NOTE_PREFIX: &str = "messages ";
+
+/// A message, or a step to another position if it has no topic.
+struct Entry {
+    position: u64,
+    topic: Option<Topic>,
+    channel_len: u32,
+    /// The channel and the message.
+    bytes: Box<[u8]>,
+}
+
+/// Whether a primary should keep the history.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Demand {
+    Subscribers,
+    /// Subscribers may be on their way from the previous primary.
+    NoSubscriber,
+    /// It cannot commit messages, and has to deliver them without.
+    Impossible,
+}
+
+/// The messages, oldest first.
+#[derive(Default)]
+pub(crate) struct MessageHistory {
+    /// The position before the first entry. 0: no history is kept.
+    start: u64,
+    entries: VecDeque<Entry>,
+    bytes: usize,
+    /// This server has set the position, as the primary.
+    is_own: bool,
+    /// This replica's latest primary has not set the position. That primary may keep no history, and
+    /// may have accepted messages that it has not replicated.
+    is_doubtful: bool,
+    /// How often a replica had come online when the position was last sent to the replicas.
+    joins: u64,
+    /// The messages, and their bytes, since the subscribers were last sent the position.
+    unannounced: (usize, usize),
+    has_new_note: bool,
+    unused_since: Option<Instant>,
+}
+
+/// Reading.
+impl MessageHistory {
+    #[inline]
+    pub(crate) fn is_on(&self) -> bool {
+        self.start != 0
+    }
+
+    /// The position of the latest message, or 0.
+    pub(crate) fn position(&self) -> u64 {
+        self.entries.back().map_or(self.start, |entry| entry.position)
+    }
+
+    /// The topic, channel and text of each message after this position, if the history has it.
+    pub(crate) fn after(
+        &self,
+        position: u64,
+    ) -> Option<impl Iterator<Item = (Topic, &[u8], &[u8])>> {
+        let found = self.entries.iter().rposition(|entry| entry.position == position);
+        let is_start = self.is_on() && position == self.start;
+        let first = found.map(|index| index + 1).or(is_start.then_some(0));
+        let first = first.filter(|_| !self.is_doubtful)?;
+        Some(self.entries.range(first..).filter_map(|entry| {
+            let (channel, message) = entry.bytes.split_at(entry.channel_len as usize);
+            Some((entry.topic?, channel, message))
+        }))
+    }
+}
+
+/// Changes.
+impl MessageHistory {
+    /// Adds a message that is in the replication stream, if a history is kept.
+    pub(crate) fn push(&mut self, topic: Topic, channel: &[u8], message: &[u8]) {
+        if !self.is_on() {
+            return;
+        }
+        let (position, len) = (self.position() + 1, channel.len() + message.len());
+        self.unannounced = (self.unannounced.0 + 1, self.unannounced.1 + len + ENTRY_OVERHEAD);
+        if len > MAX_BYTES {
+            return self.restart_at(position);
+        }
+        let (channel_len, bytes) = (channel.len() as u32, [channel, message].concat().into());
+        self.add(Entry { position, topic: Some(topic), channel_len, bytes });
+    }
+
+    fn add(&mut self, entry: Entry) {
+        self.bytes += entry.bytes.len() + ENTRY_OVERHEAD;
+        self.entries.push_back(entry);
+        while self.bytes > MAX_BYTES
+            && let Some(oldest) = self.entries.pop_front()
+        {
+            self.bytes -= oldest.bytes.len() + ENTRY_OVERHEAD;
+            self.start = oldest.position;
+        }
+    }
+
+    fn restart_at(&mut self, position: u64) {
+        (self.start, self.entries, self.bytes) = (position, VecDeque::new(), 0);
+    }
+
+    /// The messages so far are kept only if they have led to the position `previous`.
+    fn step(&mut self, previous: u64, next: u64) {
+        if !self.is_on() || self.position() != previous || next == 0 {
+            self.restart_at(next);
+        } else if next != previous {
+            self.add(Entry { position: next, topic: None, channel_len: 0, bytes: Box::default() });
+        }
+    }
+
+    /// Applies a PING of the primary, if that sets the position.
+    pub(crate) fn apply_note(&mut self, ping: &[&[u8]]) {
+        let Some(text) = ping.get(1).and_then(|text| text.strip_prefix(NOTE_PREFIX.as_bytes()))
+        else {
+            return;
+        };
+        // A position that is out of range might overflow.
+        let mut numbers = text.split(|byte| *byte == b' ').map(parse_u64);
+        let mut number = || numbers.next().flatten().filter(|own| own >> 63 == 0).unwrap_or(0);
+        self.step(number(), number());
+        self.is_doubtful = false;
+        self.on_role_change();
+    }
+
+    pub(crate) fn on_partial_resync(&mut self) {
+        self.is_doubtful = self.is_on();
+    }
+
+    /// Another primary may have continued from the current position.
+    pub(crate) fn on_role_change(&mut self) {
+        (self.is_own, self.unused_since) = (false, None);
+    }
+}
+
+/// The primary.
+impl MessageHistory {
+    /// Begins, continues or ends the history. Returns the argument of a PING for the replicas, if
+    /// they need one. `joins` counts how often a replica has come online.
+    pub(crate) fn lead(
+        &mut self,
+        (demand, joins): (Demand, u64),
+        random: impl FnOnce() -> u64,
+        now: Instant,
+    ) -> Option<String> {
+        let previous = if std::mem::take(&mut self.is_doubtful) { 0 } else { self.position() };
+        self.unused_since =
+            (demand == Demand::NoSubscriber).then(|| self.unused_since.unwrap_or(now));
+        let is_unused = self.unused_since.is_some_and(|since| now.since(since) >= LIFETIME);
+        let next = if is_unused || demand == Demand::Impossible {
+            0
+        } else if !self.is_own || !self.is_on() {
+            (random() >> 2).max(1)
+        } else if joins != self.joins {
+            previous
+        } else {
+            return None;
+        };
+        self.step(previous, next);
+        (self.is_own, self.joins, self.has_new_note) = (true, joins, true);
+        Some(format!("{NOTE_PREFIX}{previous} {next}"))
+    }
+
+    /// Whether this many subscribers should be sent the position now. A replica that has just come
+    /// online knows no earlier one. Otherwise this costs at most one write for each message.
+    pub(crate) fn take_refresh(&mut self, subscribers: usize) -> bool {
+        let (messages, bytes) = self.unannounced;
+        let is_due = self.has_new_note || bytes >= REFRESH_BYTES && messages >= subscribers;
+        if is_due {
+            (self.unannounced, self.has_new_note) = ((0, 0), false);
+        }
+        is_due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Instant = Instant(1);
+
+    /// Lets a primary with a subscriber begin at `position`, and its replicas follow.
+    fn lead(primary: &mut MessageHistory, position: u64, replicas: &mut [&mut MessageHistory]) {
+        let note = primary.lead((Demand::Subscribers, 1), || position << 2, NOW).expect("a note");
+        replicas.iter_mut().for_each(|replica| replica.apply_note(&[b"PING", note.as_bytes()]));
+    }
+
+    fn publish(text: &str, servers: &mut [&mut MessageHistory]) {
+        servers.iter_mut().for_each(|own| own.push(Topic::Channel, b"news", text.as_bytes()));
+    }
+
+    fn after(history: &MessageHistory, position: u64) -> Option<String> {
+        Some(history.after(position)?.map(|(.., text)| String::from_utf8_lossy(text)).collect())
+    }
+
+    #[test]
+    fn a_successor_has_the_messages_after_each_position_of_its_own_past() {
+        let [old, new, late] = &mut <[MessageHistory; 3]>::default();
+        publish("unkept", &mut [old, new]);
+        lead(old, 100, &mut [new]);
+        publish("a", &mut [old, new, late]);
+        publish("lost", &mut [old]);
+        lead(new, 500, &mut [late]);
+        publish("b", &mut [new, late]);
+        let missed = [0, 100, 101, 102, 501].map(|position| after(new, position));
+        assert_eq!(
+            missed,
+            [None, Some("ab"), Some("b"), None, Some("")].map(|own| own.map(Into::into))
+        );
+        assert_eq!([after(late, 101), after(late, 500)], [None, Some("b".into())]);
+    }
+
+    #[test]
+    fn a_note_that_does_not_continue_the_history_discards_it() {
+        for (note, kept) in [
+            ("messages 8 8", true),
+            ("messages 8 20", true),
+            ("messages 9 20", false),
+            ("messages 8 0", false),
+            ("messages 8 18446744073709551615", false),
+        ] {
+            let mut replica = MessageHistory::default();
+            replica.apply_note(&[b"PING", b"messages 0 7"]);
+            publish("a", &mut [&mut replica]);
+            replica.apply_note(&[b"PING", note.as_bytes()]);
+            assert_eq!(after(&replica, 7).is_some(), kept, "{note}");
+        }
+    }
+
+    #[test]
+    fn a_history_that_the_latest_primary_has_not_continued_is_not_used() {
+        for (is_continued, expected) in [(true, Some("a".into())), (false, None)] {
+            let [primary, replica] = &mut <[MessageHistory; 2]>::default();
+            lead(primary, 100, &mut [replica]);
+            publish("a", &mut [primary, replica]);
+            replica.on_partial_resync();
+            if is_continued {
+                replica.apply_note(&[b"PING", b"messages 101 101"]);
+            }
+            assert_eq!(after(replica, 100), expected);
+            lead(replica, 500, &mut []);
+            assert_eq!(after(replica, 100), expected);
+        }
+    }
+
+    #[test]
+    fn an_idle_subscriber_gets_a_position_before_its_own_is_dropped() {
+        let mut history = MessageHistory::default();
+        lead(&mut history, 100, &mut []);
+        let (text, mut position) = ("x".repeat(1000), 100);
+        for _ in 0..5000 {
+            publish(&text, &mut [&mut history]);
+            assert!(history.after(position).is_some() && history.bytes <= MAX_BYTES);
+            position = if history.take_refresh(1) { history.position() } else { position };
+        }
+        assert!(history.after(100).is_none());
+        publish(&"x".repeat(MAX_BYTES), &mut [&mut history]);
+        assert!(history.after(position).is_none() && history.bytes == 0);
+    }
+
+    #[test]
+    fn the_history_ends_a_minute_after_its_last_subscriber() {
+        let mut history = MessageHistory::default();
+        lead(&mut history, 100, &mut []);
+        let notes = [0, 59, 60]
+            .map(|secs| history.lead((Demand::NoSubscriber, 1), || 0, NOW + Span::secs(secs)));
+        assert_eq!(notes, [None, None, Some("messages 100 0".into())]);
+        assert!(!history.is_on());
+    }
+}
