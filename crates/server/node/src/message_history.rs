@@ -1,5 +1,5 @@
-//! The latest pub/sub messages of a replica set, with which a proxy continues its subscribers on the
-//! next primary. See docs/internals/exactly-once.md.
+//! The latest pub/sub messages of a replica set, with which a proxy continues its subscribers on
+//! the next primary. See docs/internals/exactly-once.md.
 //!
 //! The primary and its replicas give each message the same position: the one after that of the
 //! previous message. Each primary begins at a random position. So a server that has a subscriber's
@@ -47,11 +47,7 @@ pub(crate) struct MessageHistory {
     start: u64,
     entries: VecDeque<Entry>,
     bytes: usize,
-    /// This server has set the position, as the primary.
     is_own: bool,
-    /// This replica's latest primary has not set the position. That primary may keep no history, and
-    /// may have accepted messages that it has not replicated.
-    is_doubtful: bool,
     /// How often a replica had come online when the position was last sent to the replicas.
     joins: u64,
     /// The messages, and their bytes, since the subscribers were last sent the position.
@@ -67,6 +63,12 @@ impl MessageHistory {
         self.start != 0
     }
 
+    /// Whether this server has set the position since it became the primary.
+    #[inline]
+    pub(crate) fn is_own(&self) -> bool {
+        self.is_own
+    }
+
     /// The position of the latest message, or 0.
     pub(crate) fn position(&self) -> u64 {
         self.entries.back().map_or(self.start, |entry| entry.position)
@@ -79,8 +81,7 @@ impl MessageHistory {
     ) -> Option<impl Iterator<Item = (Topic, &[u8], &[u8])>> {
         let found = self.entries.iter().rposition(|entry| entry.position == position);
         let is_start = self.is_on() && position == self.start;
-        let first = found.map(|index| index + 1).or(is_start.then_some(0));
-        let first = first.filter(|_| !self.is_doubtful)?;
+        let first = found.map(|index| index + 1).or(is_start.then_some(0))?;
         Some(self.entries.range(first..).filter_map(|entry| {
             let (channel, message) = entry.bytes.split_at(entry.channel_len as usize);
             Some((entry.topic?, channel, message))
@@ -138,12 +139,7 @@ impl MessageHistory {
         let mut numbers = text.split(|byte| *byte == b' ').map(parse_u64);
         let mut number = || numbers.next().flatten().filter(|own| own >> 63 == 0).unwrap_or(0);
         self.step(number(), number());
-        self.is_doubtful = false;
         self.on_role_change();
-    }
-
-    pub(crate) fn on_partial_resync(&mut self) {
-        self.is_doubtful = self.is_on();
     }
 
     /// Another primary may have continued from the current position.
@@ -162,18 +158,22 @@ impl MessageHistory {
         random: impl FnOnce() -> u64,
         now: Instant,
     ) -> Option<String> {
-        let previous = if std::mem::take(&mut self.is_doubtful) { 0 } else { self.position() };
+        let previous = self.position();
         self.unused_since =
             (demand == Demand::NoSubscriber).then(|| self.unused_since.unwrap_or(now));
-        let is_unused = self.unused_since.is_some_and(|since| now.since(since) >= LIFETIME);
-        let next = if is_unused || demand == Demand::Impossible {
-            0
-        } else if !self.is_own || !self.is_on() {
-            (random() >> 2).max(1)
-        } else if joins != self.joins {
-            previous
-        } else {
-            return None;
+        let is_kept = match demand {
+            Demand::Subscribers => true,
+            Demand::NoSubscriber => {
+                self.is_on() && self.unused_since.is_some_and(|since| now.since(since) < LIFETIME)
+            }
+            Demand::Impossible => false,
+        };
+        let next = match (is_kept, self.is_own && self.is_on() == is_kept) {
+            // Also at the start of a term: a replica may have a history that this server has lost.
+            (false, false) => 0,
+            (true, false) => (random() >> 2).max(1),
+            (true, true) if joins != self.joins => previous,
+            (_, true) => return None,
         };
         self.step(previous, next);
         (self.is_own, self.joins, self.has_new_note) = (true, joins, true);
@@ -201,11 +201,15 @@ mod tests {
     /// Lets a primary with a subscriber begin at `position`, and its replicas follow.
     fn lead(primary: &mut MessageHistory, position: u64, replicas: &mut [&mut MessageHistory]) {
         let note = primary.lead((Demand::Subscribers, 1), || position << 2, NOW).expect("a note");
-        replicas.iter_mut().for_each(|replica| replica.apply_note(&[b"PING", note.as_bytes()]));
+        for replica in replicas {
+            replica.apply_note(&[b"PING", note.as_bytes()]);
+        }
     }
 
     fn publish(text: &str, servers: &mut [&mut MessageHistory]) {
-        servers.iter_mut().for_each(|own| own.push(Topic::Channel, b"news", text.as_bytes()));
+        for server in servers {
+            server.push(Topic::Channel, b"news", text.as_bytes());
+        }
     }
 
     fn after(history: &MessageHistory, position: u64) -> Option<String> {
@@ -247,19 +251,12 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_the_latest_primary_has_not_continued_is_not_used() {
-        for (is_continued, expected) in [(true, Some("a".into())), (false, None)] {
-            let [primary, replica] = &mut <[MessageHistory; 2]>::default();
-            lead(primary, 100, &mut [replica]);
-            publish("a", &mut [primary, replica]);
-            replica.on_partial_resync();
-            if is_continued {
-                replica.apply_note(&[b"PING", b"messages 101 101"]);
-            }
-            assert_eq!(after(replica, 100), expected);
-            lead(replica, 500, &mut []);
-            assert_eq!(after(replica, 100), expected);
-        }
+    fn a_primary_that_has_lost_the_history_makes_its_replicas_drop_theirs() {
+        let [old, restarted, replica] = &mut <[MessageHistory; 3]>::default();
+        lead(old, 100, &mut [replica]);
+        let mut lead_unused = || restarted.lead((Demand::NoSubscriber, 1), || 0, NOW);
+        replica.apply_note(&[b"PING", lead_unused().expect("a note").as_bytes()]);
+        assert_eq!((after(replica, 100), lead_unused()), (None, None));
     }
 
     #[test]

@@ -34,7 +34,7 @@ pub(crate) struct ReplyTable {
     /// Writes of the primary or the AOF have been applied whose replies are still to come.
     is_in_group: bool,
     /// It is dropped together with the logs, for the same reasons.
-    pub(crate) messages: MessageHistory,
+    messages: MessageHistory,
 }
 
 struct Entry {
@@ -60,6 +60,11 @@ impl ReplyTable {
     /// Whether a log belongs to this user, and its connection has not ended.
     pub(crate) fn is_open(&self, id: u64, user: &[u8]) -> bool {
         self.entries.get(&id).is_some_and(|entry| entry.closed_at.is_none() && *entry.user == *user)
+    }
+
+    #[inline]
+    pub(crate) fn messages(&self) -> &MessageHistory {
+        &self.messages
     }
 
     /// The number of logs, and their memory.
@@ -107,6 +112,10 @@ impl ReplyTable {
 
 /// Changes.
 impl ReplyTable {
+    pub(crate) fn messages_mut(&mut self) -> &mut MessageHistory {
+        &mut self.messages
+    }
+
     /// Applies a note of the primary.
     pub(crate) fn apply_note(&mut self, note: GroupNote<'_>, now: Instant) {
         let was_in_group = std::mem::replace(&mut self.is_in_group, note == GroupNote::Begin);

@@ -1,5 +1,5 @@
-//! `cargo systest load/reply-logs`: the memory that exactly-once delivery takes with many clients,
-//! and with a connection for each request. The many clients then go through two failovers.
+//! `cargo systest load/reply-logs`: the memory that the reply logs take with many clients, and
+//! with a connection for each request. The many clients then go through two failovers.
 
 use super::many_clients::raise_open_files;
 use super::{Options, connect};

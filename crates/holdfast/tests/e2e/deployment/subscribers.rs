@@ -49,11 +49,15 @@ fn each_message_arrives_once_through_every_kind_of_failover() {
             let mut publisher = connect(port);
             for number in (1..).take_while(|_| !is_ending.load(Ordering::SeqCst)) {
                 publish(&mut publisher, number);
-                subscribers.iter_mut().for_each(|own| own.read_through(number));
+                for subscriber in &mut subscribers {
+                    subscriber.read_through(number);
+                }
             }
         });
         let _ending = SetOnDrop(&is_ending);
-        ALL_FAULTS.into_iter().for_each(|fault| set.replace_primary(fault));
+        for fault in ALL_FAULTS {
+            set.replace_primary(fault);
+        }
     });
     for Subscriber(mut client, last) in subscribers {
         assert!(last > 0 && client.line("SUNSUBSCRIBE").contains("[sunsubscribe shard :0]"));

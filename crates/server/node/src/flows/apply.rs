@@ -67,7 +67,7 @@ impl Node {
         }
         if spec.id == CommandId::Ping {
             self.apply_lossless_note(args, now, out);
-            self.reply_table.messages.apply_note(args);
+            self.reply_table.messages_mut().apply_note(args);
         }
         let began = out.ticks();
         let flushes = spec.id == CommandId::Cluster && is_flushslot(args);
@@ -147,7 +147,7 @@ impl Node {
                 let shard = spec.id == CommandId::Spublish;
                 let topic = if shard { Topic::Shard } else { Topic::Channel };
                 self.subscriptions.publish(topic, args[1], args[2], false);
-                self.reply_table.messages.push(topic, args[1], args[2]);
+                self.reply_table.messages_mut().push(topic, args[1], args[2]);
             }
             id if changes_no_keys(id) => {}
             CommandId::Exec => {}

@@ -153,7 +153,6 @@ impl Node {
     /// Handles a partial resync. The ID is new if the primary was promoted meanwhile.
     fn continued(&mut self, id: Option<ReplicationId>, out: &mut Out) {
         self.primary_link.continued();
-        self.reply_table.messages.on_partial_resync();
         self.on_synced(out);
         if let Some(id) = id.filter(|id| *id != self.stream.identity().id) {
             self.stream.shift_id(id);

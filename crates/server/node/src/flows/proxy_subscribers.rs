@@ -16,37 +16,48 @@ const MAX_MISSED_LEN: usize = 8 << 20;
 impl Node {
     #[inline]
     fn may_lead_message_history(&self) -> bool {
-        self.role.is_primary() && self.clustering.is_none() && self.held.is_on()
+        self.held.is_on() && self.role.is_primary() && self.hides_failovers()
     }
 
     #[inline]
     fn leads_message_history(&self) -> bool {
-        self.reply_table.messages.is_on() && self.may_lead_message_history()
+        self.reply_table.messages().is_on() && self.may_lead_message_history()
     }
 
     /// The position for a frame. The messages of a script that has yielded are not replicated yet.
     pub(crate) fn message_position(&self) -> u64 {
         let is_known = self.leads_message_history() && self.scripting.paused().is_none();
-        if is_known { self.reply_table.messages.position() } else { 0 }
+        if is_known { self.reply_table.messages().position() } else { 0 }
     }
 
     /// Begins, continues or ends the history, and sends the replicas its position if that is due.
+    #[inline]
     fn lead_message_history(&mut self, now: Instant) {
+        let history = self.reply_table.messages();
+        let is_settled =
+            history.is_own() && !history.is_on() && self.subscriptions.framed_count() == 0;
+        if !is_settled && self.may_lead_message_history() && !self.pause.stops_stream() {
+            self.update_message_history(now);
+        }
+    }
+
+    fn update_message_history(&mut self, now: Instant) {
+        let is_stuck = self.held.is_stuck();
+        // SUBSCRIBE and PUBLISH would wait for a note that cannot be committed.
+        if !self.reply_table.messages().is_on() && (is_stuck || !self.is_serving_primary()) {
+            return;
+        }
         let demand = match self.subscriptions.framed_count() {
-            _ if self.held.is_stuck() && !self.retirements.expects_failover(now) => {
-                Demand::Impossible
-            }
+            _ if is_stuck && !self.retirements.expects_failover(now) => Demand::Impossible,
             0 => Demand::NoSubscriber,
             _ => Demand::Subscribers,
         };
-        let is_wanted = self.reply_table.messages.is_on()
-            || demand == Demand::Subscribers && self.is_serving_primary() && !self.held.is_stuck();
-        if !is_wanted || !self.may_lead_message_history() || self.pause.stops_stream() {
-            return;
-        }
         let state = (demand, self.replica_links.replicas().joins());
-        if let Some(note) = self.reply_table.messages.lead(state, || self.random.number(), now) {
+        let history = self.reply_table.messages_mut();
+        if let Some(note) = history.lead(state, || self.random.number(), now) {
             self.stream.queue_message(&[b"PING", note.as_bytes()]);
+            self.stream.begin_group();
+            self.held.record_history_note();
             self.commit_messages();
         }
     }
@@ -64,12 +75,10 @@ impl Node {
     /// server leads none.
     #[inline]
     pub(crate) fn keep_message(&mut self, topic: Topic, args: &[&[u8]], now: Instant) -> bool {
-        if self.leads_message_history() {
-            self.lead_message_history(now);
-        }
+        self.lead_message_history(now);
         let is_kept = self.leads_message_history();
         if is_kept {
-            self.reply_table.messages.push(topic, args[1], args[2]);
+            self.reply_table.messages_mut().push(topic, args[1], args[2]);
             self.stream.queue_message(args);
             self.commit_messages();
         }
@@ -79,13 +88,11 @@ impl Node {
     /// Runs at the end of an event-loop iteration, after its messages have been sent.
     #[inline]
     pub(crate) fn advance_message_history(&mut self, now: Instant, out: &mut Out) {
+        self.lead_message_history(now);
         let subscribers = self.subscriptions.framed_count();
-        if subscribers > 0 || self.reply_table.messages.is_on() {
-            self.lead_message_history(now);
-            if self.role.is_primary() && self.reply_table.messages.take_refresh(subscribers) {
-                let barriers = self.message_barriers();
-                self.subscriptions.send_position(&self.sessions, &self.delivery(&barriers), out);
-            }
+        if self.reply_table.messages_mut().take_refresh(subscribers) && self.role.is_primary() {
+            let barriers = self.message_barriers();
+            self.subscriptions.send_position(&self.sessions, &self.delivery(&barriers), out);
         }
     }
 
@@ -134,7 +141,7 @@ impl Node {
         self.send_messages(Some((session, cx.buffer)), cx.out);
         let start = cx.buffer.len();
         let has_subscribed = session.push.subscribed.is_some();
-        let missed = has_subscribed.then(|| self.reply_table.messages.after(position)).flatten();
+        let missed = has_subscribed.then(|| self.reply_table.messages().after(position)).flatten();
         let is_complete = missed.is_some_and(|mut missed| {
             missed.all(|message| {
                 self.subscriptions.encode_for(session, message, cx.buffer);

@@ -22,6 +22,8 @@ pub(crate) struct HeldReplies {
     recent: RecentWrites,
     /// The last batch with a pub/sub message that waits for it.
     messages: u64,
+    /// The last batch with a note about the message history.
+    history_note: u64,
     /// The clients that have read in this iteration without waiting for a batch.
     readers: Vec<ConnId>,
     /// The replication offset at the end of the last iteration.
@@ -38,6 +40,7 @@ impl Default for HeldReplies {
             batches: Batches::default(),
             recent: RecentWrites::default(),
             messages: 0,
+            history_note: 0,
             readers: Vec::new(),
             end: 0,
             is_stuck: false,
@@ -84,7 +87,10 @@ impl HeldReplies {
     /// write. A transaction or script may have yet to make that write.
     pub(crate) fn record_message(&mut self, is_kept: bool, session: &mut Session) -> Option<u64> {
         let follows_write = session.written.lossless > self.batches.ended();
-        if !self.is_on || !(is_kept || follows_write || session.transaction.running.is_some()) {
+        // A successor without that note might take its older history for a complete one.
+        let follows_note = self.history_note > self.batches.ended() && !self.is_stuck;
+        let waits = is_kept || follows_write || follows_note;
+        if !self.is_on || !(waits || session.transaction.running.is_some()) {
             return None;
         }
         session.written.lossless = self.batches.open();
@@ -92,6 +98,11 @@ impl HeldReplies {
             self.hold_messages();
         }
         Some(session.written.lossless)
+    }
+
+    /// Makes every PUBLISH wait for its commit until this iteration's batch is committed.
+    pub(crate) fn record_history_note(&mut self) {
+        self.history_note = self.batches.open();
     }
 
     /// Makes the delivery of this iteration's messages wait for its batch.

@@ -90,7 +90,7 @@ impl Node {
     /// Whether the proxies expect a closed connection instead of the errors of a failover. A
     /// cluster's proxy retries after errors, and its clients share their connections.
     #[inline]
-    fn hides_failovers(&self) -> bool {
+    pub(crate) fn hides_failovers(&self) -> bool {
         self.clustering.is_none() && self.is_member()
     }
 
