@@ -233,6 +233,7 @@ mod tests {
         assert_eq!([after(late, 101), after(late, 500)], [None, Some("b".into())]);
     }
 
+    /// The notes are in the format of 113b6a7d.
     #[test]
     fn a_note_that_does_not_continue_the_history_discards_it() {
         for (note, kept) in [
