@@ -59,7 +59,9 @@ pub fn subscribed(spec: &Command) -> String {
     )
 }
 
-/// Whether a command subscribes or unsubscribes.
+/// Whether a command subscribes or unsubscribes. Its confirmations are push messages, which CLIENT
+/// REPLY does not suppress.
+#[inline]
 pub fn is_subscription(spec: &Command) -> bool {
     use CommandId::{Psubscribe, Punsubscribe, Ssubscribe, Subscribe, Sunsubscribe, Unsubscribe};
     matches!(

@@ -7,8 +7,6 @@ use wire::resumable::{MAX_IDLE_LOG_LEN, OMITTED_REPLY};
 pub const MAX_LOG_LEN: usize = 1 << 20;
 /// In a log that clients share, the longest reply of a request that has not written.
 const MAX_SHARED_READ_LEN: usize = 4 << 10;
-/// An empty log keeps a buffer of at most this size.
-const IDLE_CAPACITY: usize = 512;
 
 /// The replies to consecutive requests of one connection. Requests are numbered from 1.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -46,6 +44,8 @@ pub struct ReplyLog {
     after: u64,
     count: u64,
     bytes: Vec<u8>,
+    /// The length at which a large buffer was last freed. The next pipeline is usually similar.
+    expected_len: usize,
 }
 
 impl ReplyLog {
@@ -68,6 +68,10 @@ impl ReplyLog {
         if run.after != self.run().last() || self.bytes.len() + run.bytes.len() > MAX_LOG_LEN {
             self.skip_to(run.after);
         }
+        let len = self.bytes.len() + run.bytes.len();
+        if len > self.bytes.capacity().max(MAX_IDLE_LOG_LEN) {
+            self.bytes.reserve(len.max(self.expected_len) - self.bytes.len());
+        }
         self.count += run.count;
         self.bytes.extend_from_slice(run.bytes);
     }
@@ -76,8 +80,10 @@ impl ReplyLog {
     #[inline]
     pub fn skip_to(&mut self, request: u64) {
         (self.after, self.count) = (request, 0);
+        if self.bytes.capacity() > MAX_IDLE_LOG_LEN {
+            self.expected_len = std::mem::take(&mut self.bytes).len();
+        }
         self.bytes.clear();
-        self.bytes.shrink_to(IDLE_CAPACITY);
     }
 
     /// Drops the replies up to the one to `request`.
@@ -302,12 +308,18 @@ mod tests {
     }
 
     #[test]
+    fn a_log_frees_a_large_buffer_and_keeps_a_small_reply_in_a_small_one() {
+        let log = replicated(&format!("w+{} a1 w:2", "x".repeat(100_000)));
+        assert!(log.run().bytes == b":2\r\n" && log.capacity() <= MAX_IDLE_LOG_LEN);
+    }
+
+    #[test]
     fn a_reply_over_the_limit_leaves_a_gap() {
         let large = format!("+{}", "x".repeat(MAX_LOG_LEN));
         for steps in [format!("w:1 w{large}"), format!("r{large} w:2")] {
             let log = replicated(&steps);
             assert_eq!((log.run().following(0), log.run().last()), (None, 2));
-            assert!(log.capacity() <= IDLE_CAPACITY);
+            assert!(log.capacity() <= MAX_IDLE_LOG_LEN);
         }
     }
 }

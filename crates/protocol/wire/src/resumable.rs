@@ -16,8 +16,8 @@ pub const CLOSED_ON_PURPOSE: &str = "ERR This server has closed the previous con
 /// Follows the connection's name in the reply if the server's cursors are valid on other servers.
 pub const SHARED_CURSORS: &str = "shared-cursors";
 
-/// A proxy acknowledges more than this many bytes of logged replies at once, and not only with its
-/// next request. An idle connection therefore keeps no more in the servers' memory.
+/// A proxy acknowledges more than this many bytes of logged replies even if its client sends no
+/// further request. An idle connection therefore keeps no more in the servers' memory.
 pub const MAX_IDLE_LOG_LEN: usize = 1 << 10;
 
 /// The error of a primary that has no log with the replies that a proxy asks for.

@@ -26,8 +26,6 @@ mod slot_stats;
 mod status;
 mod wait;
 
-pub(crate) use pubsub::is_subscription;
-
 use crate::config::Extent;
 use crate::node::Node;
 use crate::request::RequestContext;

@@ -451,9 +451,8 @@ impl ReplicationStream {
         self.group.is_open
     }
 
-    pub(crate) fn end_group(&mut self, note: &[u8]) {
+    pub(crate) fn end_group(&mut self) {
         self.group.is_open = false;
-        self.append_raw(note);
     }
 }
 

@@ -18,6 +18,8 @@ const LIFETIME: Span = Span::secs(60);
 const MAX_BYTES: usize = 32 << 20;
 /// What an entry takes in addition to its user's name and its replies.
 const ENTRY_OVERHEAD: usize = 160;
+/// The buffer that is kept for the next note: enough for the pipelines of many clients.
+const NOTE_CAPACITY: usize = 256 << 10;
 
 /// The logs by their IDs.
 #[derive(Default)]
@@ -101,12 +103,11 @@ impl ReplyTable {
         self.joins = None;
     }
 
-    /// The PING that carries the changes since the last one, and ends a group of writes.
-    pub(crate) fn take_note(&mut self) -> Vec<u8> {
-        let note = notes::encode_end(&self.unsent);
+    /// Writes the PING that carries the changes since the last one, and ends a group of writes.
+    pub(crate) fn write_note(&mut self, write: impl FnMut(&[u8])) {
+        notes::write_end(&self.unsent, write);
         self.unsent.clear();
-        self.unsent.shrink_to(4096);
-        note
+        self.unsent.shrink_to(NOTE_CAPACITY);
     }
 }
 
@@ -227,8 +228,8 @@ mod tests {
         b"open 7 3\napplog 7 0 0 2 9\n+OK\r\n:5\r\nopen 8 3\nappend 8 0\nclose 7 0\n";
 
     fn replica_of(primary: &mut ReplyTable) -> ReplyTable {
-        let (note, mut replica) = (primary.take_note(), ReplyTable::default());
-        let mut spans = Vec::new();
+        let (mut note, mut spans, mut replica) = (Vec::new(), Vec::new(), ReplyTable::default());
+        primary.write_note(|part| note.extend_from_slice(part));
         wire::request::find_request(&note, 0, &mut spans).expect("a request");
         let args = Vec::from_iter(spans.iter().map(|span| &note[span.range()]));
         replica.apply_note(GroupNote::parse(&args).expect("a note"), NOW);
@@ -267,7 +268,7 @@ mod tests {
         let run = ReplyRun { after: 4, count: 1, bytes: b":1\r\n" };
         primary.record(Record::Open { id: 9, user: b"app" }, NOW);
         primary.record(Record::Replies { id: 9, received: 4, run }, NOW);
-        primary.take_note();
+        primary.write_note(|_| {});
         assert!(primary.share_after_join(1) && !primary.share_after_join(1));
         let replica = replica_of(&mut primary);
         assert_eq!((replica.fetch(9, b"app", 4), replica.size().0), (Some(run.bytes), 1));

@@ -48,6 +48,12 @@ impl Client {
         self.resumption.as_ref().is_some_and(Resumption::is_interrupted)
     }
 
+    /// Roughly how many bytes of replies the servers keep, although it has got them.
+    #[inline]
+    pub(crate) fn unacknowledged_len(&self) -> usize {
+        self.resumption.as_ref().map_or(0, Resumption::unacknowledged_len)
+    }
+
     /// Takes input, at most up to the end of one request if that may matter. Returns how much of
     /// it the primary gets after `to_server`, or `None` if it has to wait.
     #[inline]

@@ -7,6 +7,7 @@
 //! returns them in a manual failover.
 
 mod accept;
+mod acknowledgements;
 mod replica_reads;
 mod shutdown;
 mod traffic;
@@ -20,6 +21,7 @@ use crate::pairs::{End, Pairs};
 use crate::ports::Ports;
 use crate::readers::{Failure, Readers};
 use crate::resumption::{Budget, Resumption};
+use acknowledgements::DelayedAcknowledgements;
 use connector::{
     ConnectAttempt, HoldRoute, KeepClients, MoveClients, ReplicaSetRoute, Route, RouteTls, Target,
 };
@@ -97,6 +99,7 @@ pub struct Forwarder {
     count: u64,
     /// The memory for the requests that may have to be sent again.
     budget: Budget,
+    acknowledgements: DelayedAcknowledgements,
     outcomes: Outcomes,
     maintenance: Option<Maintenance>,
     /// When the clients are closed before an exit. Until then, none may pop a job.
@@ -175,6 +178,7 @@ impl Forwarder {
             attempts: BTreeMap::new(),
             count: 0,
             budget: Budget::default(),
+            acknowledgements: DelayedAcknowledgements::default(),
             outcomes: Outcomes::default(),
             maintenance: None,
             drain_end: None,
@@ -404,6 +408,7 @@ impl Forwarder {
 
     fn wake(&mut self, now: Instant, out: &mut Out) {
         self.advance_maintenance(now, out);
+        self.send_due_acknowledgements(now, out);
         if self.drain_end.take_if(|end| *end <= now).is_some() {
             self.close_clients(now, out);
         }
@@ -494,8 +499,9 @@ impl Machine for Forwarder {
     fn deadline(&self) -> Option<Instant> {
         let next = self.due.first().map(|(next, _)| *next);
         let maintenance = self.maintenance.as_ref().map(Maintenance::deadline);
+        let (reads, acknowledgements) = (self.readers.deadline(), self.acknowledgements.deadline());
         let timers =
-            [next, self.ports.again(), self.readers.deadline(), self.drain_end, maintenance];
+            [next, self.ports.again(), reads, acknowledgements, self.drain_end, maintenance];
         timers.into_iter().flatten().chain(self.holds.values().copied()).min()
     }
 }

@@ -21,7 +21,7 @@ use wire::command::{Command, CommandId};
 use wire::number::parse_u64;
 use wire::reply_scanner::ReplyScanner;
 use wire::request::encode;
-use wire::resumable::{MAX_IDLE_LOG_LEN, Notice};
+use wire::resumable::Notice;
 
 /// Up to this average length, the replies of reads are replicated with a write that follows them.
 /// Above it, a round trip costs less, so the write waits until the reads are answered.
@@ -344,14 +344,25 @@ impl Resumption {
             output.to_client = &bytes[at..at + len];
             at += len;
             let is_logged = state.answered() > self.history.last_unlogged_read;
-            if let Some(log) = self.log.as_mut().filter(|_| is_logged && !state.is_pinned()) {
+            if let Some(log) = self.log.as_mut().filter(|_| is_logged) {
                 log.unacknowledged_len += len;
-                if log.unacknowledged_len > MAX_IDLE_LOG_LEN && state.is_between_requests() {
-                    log.acknowledge(state.answered(), &mut output.to_server);
-                }
             }
         }
         Ok(at)
+    }
+
+    /// Roughly how many bytes of replies the servers keep, although the proxy has them.
+    #[inline]
+    pub(crate) fn unacknowledged_len(&self) -> usize {
+        self.log.as_ref().map_or(0, |log| log.unacknowledged_len)
+    }
+
+    /// Acknowledges the replies so far without waiting for a request, if the server can take that.
+    pub(crate) fn acknowledge(&mut self, state: &ClientState, to_server: &mut Vec<u8>) {
+        let is_possible = !self.is_busy() && state.is_between_requests();
+        if let Some(log) = self.log.as_mut().filter(|_| is_possible) {
+            log.acknowledge(state.answered(), to_server);
+        }
     }
 
     /// Returns how many bytes the client gets now.

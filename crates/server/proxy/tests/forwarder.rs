@@ -531,8 +531,20 @@ fn a_server_of_an_earlier_release_gets_no_notice() {
 fn a_large_reply_is_acknowledged_at_once() {
     let mut bench = Bench::logging();
     bench.pass_on(CLIENT, SERVER, &encode("LPOP jobs"));
-    let reply = format!("+{}\r\n", "x".repeat(2000));
+    let reply = format!("+{}\r\n", "x".repeat(20_000));
     assert_eq!(bench.pass_on(SERVER, SERVER, &reply), encode("holdfast:notice 2"));
+}
+
+#[test]
+fn a_medium_reply_is_acknowledged_with_the_next_request_or_after_a_delay() {
+    let (mut bench, reply) = (Bench::logging(), format!("+{}\r\n", "x".repeat(2000)));
+    bench.pass_on(CLIENT, SERVER, &encode("LPOP jobs"));
+    assert_eq!(bench.pass_on(SERVER, SERVER, &reply), "");
+    let sent = bench.pass_on(CLIENT, SERVER, &encode("LPOP jobs"));
+    assert_eq!(sent, encode("holdfast:notice 2; LPOP jobs"));
+    assert_eq!(bench.pass_on(SERVER, SERVER, &reply), "");
+    bench.pass(20);
+    assert_eq!(bench.sent_to(SERVER), encode("holdfast:notice 3"));
 }
 
 #[test]

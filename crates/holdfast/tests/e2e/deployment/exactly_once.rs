@@ -50,6 +50,11 @@ pub(super) enum Fault {
 impl Deployment {
     /// Replaces the primary, and returns when it is a replica again.
     pub(super) fn replace_primary(&mut self, fault: Fault) {
+        self.replace_primary_and(fault, || {});
+    }
+
+    /// The same, and calls `before_return` when another server is the primary.
+    pub(super) fn replace_primary_and(&mut self, fault: Fault, before_return: impl FnOnce()) {
         let old = self.primary();
         let port = self.servers[old].port;
         match fault {
@@ -68,6 +73,7 @@ impl Deployment {
                     .is_ok_and(|info| info.contains("role:primary"))
             })
         });
+        before_return();
         match fault {
             Fault::Kill | Fault::Terminate => {
                 self.servers[old].process.wait();

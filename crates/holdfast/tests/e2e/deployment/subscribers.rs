@@ -206,6 +206,21 @@ fn a_message_that_is_kept_for_a_failover_waits_for_its_commit() {
     }
 }
 
+/// The user's request waits until the server has checked that its users are current. It is demoted
+/// at that moment, in most rounds.
+#[test]
+fn a_former_primary_does_not_acknowledge_the_message_of_a_client_that_it_disconnects() {
+    let mut set = start("user publisher on >pw &* +publish", false);
+    let _subscriber = Subscriber::connect(set.proxy(SPARE), 2);
+    for _ in 0..4 {
+        let old = set.primary();
+        let mut publisher = connect(set.servers[old].port);
+        publisher.ok("AUTH publisher pw");
+        set.replace_primary_and(Fault::Suspend, || publisher.send(&requests(["PUBLISH news 1"])));
+        assert_eq!(publisher.rest(), "");
+    }
+}
+
 #[test]
 fn a_subscriber_of_a_cluster_is_disconnected_when_its_node_goes_silent() {
     let cluster = Deployment::start(4, TWO_SHARDS);

@@ -9,12 +9,6 @@ use wire::command::CommandId;
 use wire::reply::Reply;
 use wire::sentinel::HELLO_CHANNEL;
 
-/// Whether a command subscribes or unsubscribes. Its confirmations are push messages, which CLIENT
-/// REPLY does not suppress.
-pub(crate) fn is_subscription(id: CommandId) -> bool {
-    subscription(id).is_some()
-}
-
 /// Returns the kind of subscription, and whether the command subscribes.
 fn subscription(id: CommandId) -> Option<(Topic, bool)> {
     Some(match id {

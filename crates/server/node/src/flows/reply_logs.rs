@@ -15,7 +15,8 @@ impl Node {
         if self.stream.has_open_group() {
             // A successor that has the reply to PUBLISH must have its message too.
             self.stream.emit_messages();
-            self.stream.end_group(&self.reply_table.take_note());
+            self.reply_table.write_note(|part| self.stream.append_raw(part));
+            self.stream.end_group();
         }
     }
 

@@ -247,3 +247,25 @@ impl HeldReplies {
         self.is_stuck
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use machine::{Peer, Stopwatch};
+
+    #[test]
+    fn a_message_waits_until_a_note_about_the_history_is_committed() {
+        let (conn, mut out) = (ConnId(0), Out::new(Stopwatch::Virtual(0)));
+        let (mut held, mut sessions) = (HeldReplies::default(), Sessions::default());
+        let peer = Peer::Unix { path: String::from("socket") };
+        sessions.open(conn, peer, Instant(0), session::acl::Acl::default().default_user());
+        let session = sessions.get_mut(conn).unwrap();
+        held.begin(0);
+        held.record_history_note();
+        held.close_batch(10, true, Instant(0), &mut out);
+        assert!(held.record_message(false, session).is_some());
+        held.close_batch(10, true, Instant(0), &mut out);
+        held.release(Some(10), true, &mut out);
+        assert_eq!(held.record_message(false, session), None);
+    }
+}

@@ -5,7 +5,6 @@ use crate::lossless_mode::LosslessMode;
 use session::ReplyRun;
 use wire::number::{parse_u64, write_u64};
 use wire::reply_scanner::ReplyScanner;
-use wire::request::BIG_BULK;
 
 /// Precedes the writes of a group.
 pub(crate) const BEGIN_GROUP: &[u8] = b"*2\r\n$4\r\nPING\r\n$5\r\ngroup\r\n";
@@ -40,21 +39,20 @@ impl<'n> GroupNote<'n> {
     }
 }
 
-/// Encodes the PING that ends a group.
-pub(super) fn encode_end(records: &[u8]) -> Vec<u8> {
-    let mut note = Vec::with_capacity(records.len() + 48);
-    note.extend_from_slice(PING);
-    write_u64((END_PREFIX.len() + records.len()) as u64, &mut note);
-    for part in [b"\r\n", END_PREFIX, records, b"\r\n"] {
-        note.extend_from_slice(part);
+/// Passes the PING that ends a group to `write`, in parts.
+pub(super) fn write_end(records: &[u8], mut write: impl FnMut(&[u8])) {
+    let mut header = Vec::with_capacity(48);
+    header.extend_from_slice(PING);
+    write_u64((END_PREFIX.len() + records.len()) as u64, &mut header);
+    for part in [&header, &b"\r\n"[..], END_PREFIX, records, b"\r\n"] {
+        write(part);
     }
-    note
 }
 
 /// How much of a group has arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum GroupInput {
-    /// All of it, and a decoder will not stop for a large argument in it.
+    /// All of it.
     Complete,
     /// The rest is still to come. This many bytes need not be scanned again.
     Partial(usize),
@@ -68,7 +66,7 @@ pub(crate) fn scan_group(input: &[u8], mut scanned: usize) -> GroupInput {
     loop {
         let rest = &input[scanned..];
         match ReplyScanner::default().find(rest) {
-            Ok(Some(len)) if len < BIG_BULK => scanned += len,
+            Ok(Some(len)) => scanned += len,
             Ok(None) if !has_other_ping && input.len() < MAX_AWAITED_LEN => {
                 return GroupInput::Partial(scanned);
             }

@@ -2,12 +2,12 @@
 
 use super::admit::{self, AOF_WRITE_ERROR, CommandRejection, GateError};
 use crate::clustering::{LATE_KEY, RouteContext};
-use crate::command::is_subscription;
 use crate::data::is_live;
 use crate::node::Node;
 use authority::access::{Operation, Verdict};
 use machine::{Level, Now, Out};
 use session::acl::Violation;
+use session::gate::is_subscription;
 use session::{Awaited, Handled, Replies, ServerContext, Session, admission, gate};
 use store::access::AccessClock;
 use store::command::{Context, Data, Expired, Handler, Request};
@@ -390,7 +390,7 @@ impl Node {
         end_asking(Some(spec.id), session);
         end_caching(spec, session);
         // Subscription confirmations are push messages, which CLIENT REPLY does not suppress.
-        let start = if is_subscription(spec.id) { cx.buffer.len() } else { start };
+        let start = if is_subscription(spec) { cx.buffer.len() } else { start };
         self.mute(session, start, cx);
         if replica {
             self.silence_replica(session, Some(spec), start, cx);
@@ -438,7 +438,7 @@ impl Node {
                 entry.set_access(access);
             }
         }
-        if session.modes.replies == Replies::None && !is_subscription(spec.id) {
+        if session.modes.replies == Replies::None && !is_subscription(spec) {
             self.discard_reply(start, cx);
         }
         // Of a script, the keys that its commands read are tracked, not those that it declares.

@@ -189,9 +189,13 @@ impl Node {
         out: &mut Out,
     ) {
         let DelayedRequest { conn, requests, waited } = held;
-        let is_retired = |session: &Session| session.closing && session.resumable.is_some();
-        if self.sessions.get(*conn).is_some_and(is_retired) {
-            // Its proxy sends the request again.
+        let (spec, args, bodies) = requests.get(0);
+        // A proxy sends the request again. Another client of a demoted primary gets an error for a
+        // write, but its PUBLISH would succeed without reaching the subscribers.
+        let is_dropped = |session: &Session| {
+            session.closing && (session.resumable.is_some() || !spec.flags.has(flag::WRITE))
+        };
+        if self.sessions.get(*conn).is_some_and(is_dropped) {
             return;
         }
         let Some(mut session) = self.sessions.take(*conn) else { return };
@@ -204,7 +208,6 @@ impl Node {
         let ticks = out.ticks();
         let stamp = self.config.stamp(now);
         let mut cx = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
-        let (spec, args, bodies) = requests.get(0);
         self.execute_stored(Some(spec), &mut session, &args, bodies, &mut cx);
         if !session.waiting.is_on() {
             out.act(machine::Action::ResumeReads { conn: *conn });

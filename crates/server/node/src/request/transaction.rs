@@ -6,12 +6,12 @@
 use super::prefetch::Lookahead;
 use super::{Call, RequestContext};
 use crate::clustering::is_change;
-use crate::command::is_subscription;
 use crate::data::is_live;
 use crate::node::Node;
 use crate::scripting::PendingTransaction;
 use machine::Now;
 use session::acl::Context;
+use session::gate::is_subscription;
 use session::{Awaited, Queue, Session, WatchedKey, gate};
 use store::command::Request;
 use wire::command::{Command, CommandId};
@@ -131,7 +131,7 @@ impl Node {
         let (written, mut wrote) = (session.written.offset, false);
         for index in rest.next..count {
             let (spec, args, bodies) = queue.requests.get(index);
-            if rest.orphaned && (is_subscription(spec.id) || spec.id == CommandId::ClientTracking) {
+            if rest.orphaned && (is_subscription(spec) || spec.id == CommandId::ClientTracking) {
                 // The client is gone, and another one may have its connection ID.
                 continue;
             }

@@ -144,6 +144,8 @@ impl Forwarder {
         if was_blocked || is_released || leaves_hold {
             out.act(Action::ResumeReads { conn });
         }
+        let unacknowledged_len = client.unacknowledged_len();
+        self.acknowledge_soon(conn, unacknowledged_len, now, out);
         Ok(taken)
     }
 }

@@ -261,7 +261,11 @@ impl Node {
         for conn in clients {
             match self.sessions.get_mut(conn) {
                 Some(session) if session.waiting.is_for(Awaited::Proxy) => continue,
-                Some(session) => retire(session),
+                Some(session) => {
+                    retire(session);
+                    // PUBLISH must not count a subscriber that has moved to the new primary.
+                    self.subscriptions.leave(session);
+                }
                 None => {}
             }
             // Job workers reconnect after a disconnect, but exit after an error.
