@@ -53,14 +53,14 @@ impl Connector {
     /// Connects and authenticates. At a pinned address, it also verifies the server's identity.
     pub fn connect(&self, endpoint: impl Into<Endpoint>) -> Result<Connection> {
         let endpoint = endpoint.into();
-        let connect = || {
-            let mut connection = self.open(&endpoint)?;
+        let connect = |endpoint: Endpoint| {
+            let mut connection = self.open(endpoint)?;
             self.authenticate(&mut connection)?;
             Ok(connection)
         };
-        match &endpoint {
-            Endpoint::Pinned(pinned) => pinned.reach(connect),
-            Endpoint::Tcp(_) | Endpoint::Unix(_) => connect(),
+        match endpoint {
+            Endpoint::Pinned(pinned) => pinned.reach(|next| connect(next.clone().into())),
+            Endpoint::Tcp(_) | Endpoint::Unix(_) => connect(endpoint),
         }
     }
 

@@ -9,7 +9,7 @@ use crate::{Address, Connection, Endpoint, Error, Result};
 use planner::Member;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs};
 
 /// How many connections are tried for each other server behind an address. A load balancer that
 /// chooses at random prefers one server to another this often with a probability of 2^-16.
@@ -39,11 +39,14 @@ pub struct Pinned {
 
 impl Pinned {
     /// Repeats `connect` until it reaches the expected server.
-    pub(crate) fn reach(&self, connect: impl Fn() -> Result<Connection>) -> Result<Connection> {
-        let mut others = BTreeSet::new();
+    pub(crate) fn reach(
+        &self,
+        connect: impl Fn(&Self) -> Result<Connection>,
+    ) -> Result<Connection> {
+        let (mut others, mut next) = (BTreeSet::new(), self.clone());
         let mut attempts = 0;
         loop {
-            let mut connection = connect()?;
+            let mut connection = connect(&next)?;
             let found = self.identity.read_same_kind(&mut connection)?;
             if found == self.identity {
                 return Ok(connection);
@@ -53,7 +56,18 @@ impl Pinned {
             if attempts >= MAX_ATTEMPTS.min(ATTEMPTS_PER_SERVER * others.len()) {
                 return Err(Error::OtherServer { expected: Box::new(self.clone()), found });
             }
+            // The former address has not answered, and could cost a timeout in every attempt.
+            let reached = connection.peer_address()?;
+            if reached != self.socket {
+                next.socket = self.other_address(attempts).unwrap_or(reached);
+            }
         }
+    }
+
+    /// The other addresses of the host name, in turn.
+    fn other_address(&self, index: usize) -> Option<SocketAddr> {
+        let all = self.address.to_socket_addrs().ok()?;
+        Vec::from_iter(all.filter(|socket| *socket != self.socket)).into_iter().cycle().nth(index)
     }
 }
 
@@ -111,6 +125,7 @@ impl fmt::Display for Identity {
 mod tests {
     use super::*;
     use crate::Connector;
+    use std::cell::Cell;
     use std::io::{Read, Write};
     use std::net::TcpListener;
     use std::time::Duration;
@@ -144,6 +159,20 @@ mod tests {
         for id in ["c", "c", "b"] {
             assert_eq!(reach(socket, id).unwrap(), format!("run_id:{id}"));
         }
+    }
+
+    #[test]
+    fn an_address_that_has_not_answered_is_tried_only_once() {
+        let address = ("127.0.0.1".into(), balancer(&["a", "b", "c"]).port());
+        let gone = SocketAddr::from(([127, 0, 0, 1], 0));
+        let pinned = Pinned { address, socket: gone, identity: Identity::Process("c".into()) };
+        let (connector, tries) = (Connector::new(None, Duration::from_secs(600)), Cell::new(0));
+        let connect = |next: &Pinned| {
+            tries.set(tries.get() + usize::from(next.socket == gone));
+            connector.open(next.clone())
+        };
+        pinned.reach(connect).unwrap();
+        assert_eq!(tries.get(), 1);
     }
 
     #[test]
