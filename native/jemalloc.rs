@@ -71,12 +71,20 @@ fn configure(directory: &Path) {
     let with_wrapper = Some(compiler.cc_env()).filter(|command| !command.is_empty());
     let mut command = Command::new("sh");
     command.args(["crate/configure/configure", "--srcdir=crate/jemalloc"]).args(OPTIONS);
-    command.arg(format!("--with-malloc-conf=slab_sizes:{}", slab_sizes()));
+    let page = page_size();
+    command.args([format!("--with-lg-page={}", page.ilog2()), "--with-lg-hugepage=21".into()]);
+    command.arg(format!("--with-malloc-conf=slab_sizes:{}", slab_sizes(page)));
     command.arg(format!("--with-version={version}"));
     command.arg(format!("--host={}", variable("TARGET")));
     command.arg(format!("--build={}", variable("HOST")));
     command.env("CC", with_wrapper.unwrap_or_else(|| compiler.path().into()));
     run(command.env("CFLAGS", compiler.cflags_env()).current_dir(directory));
+}
+
+/// The largest page size of the target's kernels. jemalloc works with any smaller one, and would
+/// otherwise take that of the build host. ARM kernels have pages of 4, 16 or 64 KiB.
+fn page_size() -> usize {
+    if variable("CARGO_CFG_TARGET_ARCH") == "x86_64" { 4 << 10 } else { 64 << 10 }
 }
 
 /// Writes the changed headers to the build directory, where the compiler looks first.
@@ -91,19 +99,18 @@ fn patch_headers(directory: &Path) {
 }
 
 /// The pages of a slab for each size class: the fewest that waste at most 2%, including the slab's
-/// metadata, and at least four where that is only a few allocations. jemalloc's own choice leaves
-/// no remainder, but with fine classes it takes many pages, which one allocation can keep in use.
-fn slab_sizes() -> String {
-    const PAGE: usize = 4096;
+/// metadata, and at least 16 KiB above 512 bytes. jemalloc's own choice leaves no remainder, but
+/// with fine classes it takes many pages, which one allocation can keep in use.
+fn slab_sizes(page: usize) -> String {
     const METADATA: usize = 128;
     let next = |size: &usize| Some(size + ((size + 1).next_power_of_two() / 32).max(8));
-    let classes = std::iter::successors(Some(8), next).take_while(|size| *size < 16 * PAGE);
+    let classes = std::iter::successors(Some(8), next).take_while(|size| *size < 16 * page);
     let setting = |size| {
         let fits = |bytes: usize| (bytes % size + METADATA) * 50 <= bytes;
         // jemalloc reduces this to 512 allocations.
-        let least = if size > 512 { 4 } else { 1 };
+        let least = if size > 512 { (16_usize << 10).div_ceil(page) } else { 1 };
         let pages =
-            (least..).find(|pages| fits(pages * PAGE)).expect("a multiple of the size fits");
+            (least..).find(|pages| fits(pages * page)).expect("a multiple of the size fits");
         format!("{size}-{size}:{pages}")
     };
     classes.map(setting).collect::<Vec<_>>().join("|")

@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
 """Prints the licence texts of the libraries in the holdfast binary, or fails if one is missing.
 
-The list comes from Cargo's dependency graph for this host. It includes build dependencies, because
-some of them supply source code that is linked.
+The list comes from Cargo's dependency graph for this host, or for CARGO_BUILD_TARGET. It includes
+build dependencies, because some of them supply source code that is linked.
 """
 
 from __future__ import annotations
 
 import html
 import json
+import os
 import re
 import subprocess
 import sys
@@ -61,7 +62,7 @@ def run(command: str) -> str:
 
 def dependencies() -> list[Crate]:
     """Returns the third-party crates that the binary is built from."""
-    host = run("rustc --print host-tuple").strip()
+    host = os.environ.get("CARGO_BUILD_TARGET") or run("rustc --print host-tuple").strip()
     command = f"cargo metadata --locked --all-features --format-version 1 --filter-platform {host}"
     metadata = json.loads(run(command))
     packages = {(package["name"], package["version"]): package for package in metadata["packages"]}

@@ -161,8 +161,10 @@ mod tests {
     #[test]
     fn an_allocation_is_rounded_up_by_eight_bytes_or_a_sixteenth() {
         let counters = super::counters::Counters::of_this_thread().unwrap();
+        let page: usize = super::prefault::read_setting(c"arenas.page").unwrap();
+        assert!(page >= rustix::param::page_size());
         for size in (1..1usize << 20).filter(|size| *size < 5000 || size % 1024 < 2) {
-            let step = (size.next_power_of_two() / 32).clamp(8, 4096);
+            let step = (size.next_power_of_two() / 32).clamp(8, page);
             let before = counters.held();
             let _block = std::hint::black_box(Vec::<u8>::with_capacity(size));
             assert_eq!(counters.held() - before, size.next_multiple_of(step) as i64);

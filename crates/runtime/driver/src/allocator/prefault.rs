@@ -21,7 +21,7 @@ use std::sync::{Mutex, OnceLock};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
-/// A huge page.
+/// A huge page, where pages have 4 KiB.
 const PAGE: usize = 2 << 20;
 /// Prefault 1/`SHARE` of the allocated bytes: when a snapshot begins, nearly every write copies
 /// something.
@@ -333,9 +333,17 @@ unsafe extern "C" fn alloc(
     let new = unsafe { before(hooks, at, size, alignment, zero, commit, arena) };
     if !new.is_null() && size >= PAGE {
         // SAFETY: the range was just mapped. Without huge pages it works as well.
-        unsafe { libc::madvise(new, size, libc::MADV_HUGEPAGE) };
+        unsafe { libc::madvise(new, size, huge_page_advice()) };
     }
     new
+}
+
+/// With pages of 16 or 64 KiB, a huge page has 32 or 512 MiB. That could exceed a container's limit
+/// at once, and zeroing it would stall the event loop.
+fn huge_page_advice() -> libc::c_int {
+    // SAFETY: it takes no pointers, and does not allocate.
+    let page_size = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
+    if page_size == 4096 { libc::MADV_HUGEPAGE } else { libc::MADV_NOHUGEPAGE }
 }
 
 /// Extent hook: an extent is split so that its first part can be used.
@@ -437,7 +445,7 @@ impl Region {
             return None;
         }
         // SAFETY: the range was just mapped. Without huge pages it works as well.
-        unsafe { libc::madvise(at, REGION, libc::MADV_HUGEPAGE) };
+        unsafe { libc::madvise(at, REGION, huge_page_advice()) };
         let start = at.expose_provenance();
         self.start = start.next_multiple_of(PAGE);
         self.end = start + REGION;

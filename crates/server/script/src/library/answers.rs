@@ -24,6 +24,12 @@ fn text(error: &str) -> String {
     reword(text).unwrap_or_else(|| text.to_owned())
 }
 
+/// On ARM64, Holdfast's result for a line whose result depends on the CPU.
+fn answer_on_arm(line: &str) -> Option<&'static str> {
+    let mut rest = include_str!("answers/arm64.txt").lines().skip_while(|own| *own != line);
+    rest.nth(2).filter(|_| cfg!(target_arch = "aarch64"))
+}
+
 /// Checks a list of expressions. With `differing`, the list has both Redis's and Holdfast's result.
 fn compare(list: &str, differing: bool) {
     let lua = Lua::new();
@@ -35,6 +41,7 @@ fn compare(list: &str, differing: bool) {
         let theirs = lines.next().expect("an expression has an answer");
         let expected = if differing { lines.next().expect("and ours") } else { theirs };
         assert!(!differing || theirs != expected, "no difference: {expression}");
+        let expected = answer_on_arm(line).unwrap_or(expected);
         let found = answer(&lua, expression);
         if found != expected {
             wrong.push(format!("> {expression}\n{theirs}\n{found}"));
