@@ -34,6 +34,7 @@ Usage: holdfast server [redis.conf] [--directive value ...]
        holdfast server --port 7777 --save 60 1000
        holdfast server - (read the configuration from standard input)
        holdfast sentinel sentinel.conf [--directive value ...]
+       holdfast server --check-config [redis.conf] [--directive value ...] (start nothing)
        holdfast server --list-directives (print the configuration reference)
        holdfast server -h or --help
        holdfast server -v or --version
@@ -70,13 +71,24 @@ pub(crate) fn main(args: &[Vec<u8>]) -> ExitCode {
         eprintln!("redis-server {flag} is not implemented");
         return ExitCode::FAILURE;
     }
-    match begin(args) {
+    let result = if first == "--check-config" { check_config(&args[1..]) } else { begin(args) };
+    match result {
         Ok(status) => ExitCode::from(status as u8),
         Err(error) => {
             eprintln!("{error}");
             ExitCode::FAILURE
         }
     }
+}
+
+/// Checks the directives, but not the files, ports and servers that they name.
+fn check_config(args: &[Vec<u8>]) -> Result<i32, Box<dyn std::error::Error>> {
+    if args.iter().any(settings::is_sentinel_flag) {
+        return Err("holdfast: --check-config cannot check the configuration of a Sentinel".into());
+    }
+    check(&settings::read(args)?.config).map_err(|why| format!("holdfast: {why}"))?;
+    println!("The configuration is valid.");
+    Ok(0)
 }
 
 /// Reads the configuration, daemonizes or sets the process title, and runs the server.

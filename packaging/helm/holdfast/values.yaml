@@ -3,10 +3,19 @@ shards: 1
 # Of each shard. There are shards * (1 + replicas) pods, but at least three.
 replicas: 2
 
+# The objects are named RELEASE-holdfast, or RELEASE-ALIAS in a dependency with an alias. Set these
+# only at installation: other names would mean new, empty volumes, so `helm upgrade` refuses them.
+nameOverride: ""
+fullnameOverride: ""
+# On all objects and pods.
+commonLabels: {}
+
 image:
+  registry: ""
   repository: holdfast
-  # The chart's appVersion by default.
+  # The chart's appVersion by default. A digest takes its place.
   tag: ""
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
@@ -24,6 +33,7 @@ persistence:
   enabled: true
   # With everysec, writes do not wait for the disks, but the last second is lost if all copies crash.
   appendfsync: always
+  # To raise it later, see "Grow the volumes" in the manual.
   size: 8Gi
   storageClass: ""
 
@@ -45,7 +55,16 @@ tls:
   secret: ""
   requireClientCertificates: false
 
+# Both Services also take loadBalancerClass and loadBalancerSourceRanges.
 service:
+  type: ClusterIP
+  annotations: {}
+  # HOST:PORT to which a stopping pod sends the clients that ask for maintenance notifications.
+  # By default the Service's full name, unless a Service has another type than ClusterIP or TLS is on.
+  maintenanceAddress: ""
+# Its clients read from replicas, on port 6381.
+readService:
+  enabled: true
   type: ClusterIP
   annotations: {}
 
@@ -53,10 +72,42 @@ service:
 spread:
   nodes: DoNotSchedule
   zones: ScheduleAnyway
+  # With DoNotSchedule, pods share a node only if there are this many nodes. 0 means 3 for three
+  # pods, and 2 for more. Set it to 1 for a test cluster with one node.
+  minDomains: 0
+# These replace the constraints of `spread`.
+topologySpreadConstraints: []
+
+# For all pods.
 nodeSelector: {}
 tolerations: []
+# These override single settings, or drop all with `enabled: false`. The defaults meet the restricted
+# Pod Security Standard, as user and group 999. On OpenShift, the chart leaves the IDs to the cluster;
+# global.compatibility.openshift.adaptSecurityContext is auto, force or disabled.
+podSecurityContext: {}
+containerSecurityContext: {}
+
+# For the servers' pods.
+podLabels: {}
 podAnnotations: {}
 priorityClassName: ""
+affinity: {}
+extraEnvVars: []
+extraVolumes: []
+extraVolumeMounts: []
+initContainers: []
+sidecars: []
+serviceAccount:
+  create: false
+  name: ""
+  annotations: {}
+  automountServiceAccountToken: false
+
+# For the pods of the hooks, the test, the dashboard and the backup.
+tools:
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {memory: 256Mi}
 
 networkPolicy:
   # Only the release's own pods reach the cluster bus, which has no password.
@@ -64,6 +115,8 @@ networkPolicy:
   # Who else reaches the client ports and the metrics, as NetworkPolicy peers. Empty means all.
   clients: []
   monitoring: []
+  # Further rules, such as for the port of a sidecar.
+  extraIngress: []
 
 # These need the Prometheus Operator. One release's rules cover all releases.
 metrics:
@@ -81,6 +134,8 @@ backup:
   serviceAccount: ""
   # Mounted at /backups, such as {persistentVolumeClaim: {claimName: backups}}.
   volume: {}
+  # Instead of tools.resources.
+  resources: {}
 
 dashboard:
   enabled: false

@@ -1,10 +1,11 @@
-"""chart.py IMAGE [TEST ...]: the chart's tests. `run` starts this next to a Kubernetes node."""
+"""chart.py DIRECTORY [TEST ...]: the chart's tests. `run` fills the directory, and starts this next to Kubernetes."""
 
 import collections
 import json
 import math
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -14,7 +15,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import events
-from release import Release, run, wait
+import kubernetes
+import node_events
+import procedures
+from kubernetes import attempt, run, wait
+from release import CHART, Release
 from writer import Writers
 
 # In seconds. PLANNED limits a single request, and the others the time without a write.
@@ -41,9 +46,9 @@ def report(release: Release, name: str, seconds: float, limit: float, more: str 
 
 
 @contextmanager
-def installed(release: Release) -> Iterator[Release]:
+def installed(release: Release, install: Callable[[Release], None] = Release.apply) -> Iterator[Release]:
     began = time.monotonic()
-    release.apply()
+    install(release)
     try:
         wait("the first write", lambda: release.connect().set("first", 1))
         report(release, "install", time.monotonic() - began, 30)
@@ -56,18 +61,22 @@ def installed(release: Release) -> Iterator[Release]:
         release.remove()
 
 
-def go_through(release: Release, steps: list[Step]) -> None:
-    writers = Writers(release)
+def go_through(release: Release, steps: list[Step], has_sidecar: bool = False) -> None:
+    """With a sidecar, the limits apply only to its clients, and those must get no error."""
+    clients = [Writers(release), *([Writers(release, release.add_application())] if has_sidecar else [])]
     for name, limit, event in steps:
         began = time.monotonic()
         event(release)
         release.settle()
-        gap, longest_request, errors = writers.verify()
-        counts = dict(collections.Counter(errors)) or "no errors"
-        details = f"gap {gap:.2f} s, settled after {time.monotonic() - began:.0f} s, {counts}"
-        report(release, name, longest_request if limit == PLANNED else gap, limit, details)
-    writers.is_running = False
-    run("helm", "test", release.name)
+        for writers in clients:
+            gap, longest_request, errors = writers.verify()
+            counts = dict(collections.Counter(errors)) or "no errors"
+            details = f"{writers.route}: gap {gap:.2f} s, settled after {time.monotonic() - began:.0f} s, {counts}"
+            seconds = longest_request if limit == PLANNED else gap
+            report(release, name, seconds, limit if writers is clients[-1] else ANY, details)
+            assert not (writers.application and errors), details
+    for writers in clients:
+        writers.is_running = False
 
 
 def scale(shards: int, replicas: int) -> Step:
@@ -86,6 +95,7 @@ def check_backup(release: Release) -> None:
 def replica_set() -> None:
     with installed(Release("set", f"{BACKUP},dashboard.enabled=true,auth.users.app=~app:* +@read")) as release:
         go_through(release, UPDATES + FAILURES + VOLUMES + [scale(1, 3), scale(1, 2)])
+        run("helm", "test", release.name)
         check_backup(release)
         assert "http://127.0.0.1:8379/" in run("kubectl", "logs", f"deployment/{release.full_name}-dashboard")
         assert release.connect().acl_getuser("app")["keys"] == ["~app:*"]
@@ -94,7 +104,94 @@ def replica_set() -> None:
 def cluster() -> None:
     with installed(Release("cluster", f"{BACKUP},shards=3,replicas=1")) as release:
         go_through(release, UPDATES + FAILURES + VOLUMES + [scale(4, 1), scale(3, 1), scale(3, 2)])
+        run("helm", "test", release.name)
         check_backup(release)
+
+
+def node_failures() -> None:
+    cut: Step = ("node cut off", FAILURE, node_events.cut_node)
+    crowd: Step = ("two copies on one node", FAILURE, node_events.crowd_shard)
+    drains: list[Step] = [
+        ("two nodes drained at once", FAILURE, node_events.drain_two_nodes),
+        ("each node drained", FAILURE, node_events.drain_each_node),
+    ]
+    for name, values, steps in ("nodes-set", "shards=1", [cut]), ("nodes-cluster", "shards=3,replicas=1", [cut, crowd]):
+        with installed(Release(name, values)) as release:
+            assert node_events.is_spread(release), release.reports()
+            go_through(release, steps + drains, has_sidecar=True)
+
+
+def mistakes() -> None:
+    steps: list[Step] = [
+        ("wrong directive", FAILURE, procedures.upgrade_with_typo),
+        ("wrong directive, without hooks", ANY, procedures.upgrade_with_typo_without_hooks),
+        ("kubectl scale to one pod", ANY, procedures.scale_with_kubectl),
+    ]
+    for name, values in ("typo-set", "shards=1"), ("typo-cluster", "shards=3,replicas=1"):
+        with installed(Release(name, values)) as release:
+            go_through(release, steps)
+    run(*"kubectl create secret generic applied --from-literal=password=applied --from-literal=peer-password=peer".split())
+    release = Release("applied", "shards=3,replicas=1,auth.existingSecret=applied")
+    release.options["password"] = "applied"
+    procedures.run_hook_as_argo_cd(release)
+    with installed(release, procedures.apply_with_kubectl):
+        go_through(release, [("kubectl apply with fewer shards", ANY, procedures.apply_fewer_shards)])
+
+
+def platform() -> None:
+    """A namespace with a quota, and a user ID that the image does not know, as on OpenShift."""
+    run("kubectl", "create", "quota", "test", "--hard=limits.cpu=100")
+    limits = "resources.limits.cpu=1,tools.resources.limits.cpu=1"
+    values = f'{limits},podSecurityContext.runAsUser=50000,podSecurityContext.runAsGroup=0,config=rename-command CONFIG ""'
+    steps: list[Step] = [
+        ("reads from replicas", PLANNED, procedures.read_from_replicas),
+        ("maintenance notification", PLANNED, procedures.receive_notification),
+        ("larger volumes", PLANNED, procedures.grow_volumes),
+    ]
+    for name, shape, smaller in ("team-set", "replicas=3", scale(1, 2)), ("team-cluster", "shards=3,replicas=1", scale(2, 1)):
+        with installed(Release(name, f"{values},{shape}")) as release:
+            go_through(release, [*steps, smaller])
+            run("helm", "test", release.name)
+    run("kubectl", "delete", "quota", "test")
+
+
+def upgrade_from_release() -> None:
+    def upgrade(release: Release) -> None:
+        run("helm", "upgrade", release.name, CHART, "--reuse-values", "--set", "image.tag=")
+        # The old pods still need it.
+        run("kubectl", "get", "configmap", release.full_name)
+
+    def roll_back(release: Release) -> None:
+        run("helm", "rollback", release.name)
+
+    for name, values in ("old-set", "shards=1"), ("old-cluster", "shards=3,replicas=1"):
+        release = Release(name, f"{values},{BACKUP},image.tag=old,config=timeout 0")
+        release.chart = f"{sys.argv[1]}/old-chart"
+        with installed(release):
+            go_through(release, [("upgrade from 0.3", FAILURE, upgrade), ("rollback to 0.3", FAILURE, roll_back)])
+
+
+def dependency() -> None:
+    """A parent chart had one alias of the chart of 0.3, and now has two of this chart."""
+    with tempfile.TemporaryDirectory() as parent:
+
+        def depend_on(chart: str, *aliases: str) -> None:
+            shutil.rmtree(f"{parent}/charts", ignore_errors=True)
+            shutil.copytree(chart, f"{parent}/charts/holdfast")
+            entries = [{"name": "holdfast", "version": "*", "alias": it, "condition": f"{it}.enabled"} for it in aliases]
+            Path(parent, "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": entries}))
+
+        first, second = Release("parent", "shards=1"), Release("parent", "enabled=true", app="jobs")
+        for release, alias in (first, "cache"), (second, "jobs"):
+            release.chart, release.values = parent, ",".join(f"{alias}.{it}" for it in release.values.split(","))
+        depend_on(f"{sys.argv[1]}/old-chart", "cache")
+        with installed(first):
+            depend_on(CHART, "cache", "jobs")
+            assert "nameOverride" in attempt(*first.command(second.values)).stderr
+            values = f"{second.values},cache.nameOverride=holdfast,jobs.nameOverride=jobs"
+            go_through(first, [("a second alias", PLANNED, lambda it: it.apply(values))])
+            second.settle()
+            assert second.connect().dbsize() == 0
 
 
 def without_volumes() -> None:
@@ -120,13 +217,15 @@ def rotation() -> None:
     for name, values in ("tls-set", "shards=1"), ("tls-cluster", "shards=2,replicas=1"):
         with tempfile.TemporaryDirectory() as authority:
             run(*f"openssl req -x509 -nodes -subj /CN=CA -keyout {authority}/ca.key -out {authority}/ca.crt".split())
-            release = Release(name, f"{values},tls.secret={name}-tls")
+            release = Release(name, f"{values},{BACKUP},tls.secret={name}-tls")
             release.options |= {"ssl": True, "ssl_ca_certs": f"{authority}/ca.crt"}
             release.tls = ["--tls", "--cacert", "/tls/ca.crt"]
             events.issue_certificate(release, authority, 1)
             with installed(release):
                 certificate = ("new certificate", PLANNED, lambda it, at=authority: events.rotate_certificate(it, at))
                 go_through(release, [certificate, ("new password", PLANNED, events.rotate_password)])
+                run("helm", "test", release.name)
+                check_backup(release)
 
 
 def is_in_aof(release: Release, job: str) -> bool:
@@ -164,7 +263,7 @@ def job_queues() -> None:
         def jobs(name: str, state: str) -> set[str]:
             return set(re.findall(rf"{state} (\d+)\n", Path(directory, name).read_text(encoding="utf-8")))
 
-        for event in None, events.upgrade, events.force_delete_primary:
+        for event in None, *[events.upgrade] * 10, events.force_delete_primary:
             event and event(release)
             release.settle()
             for name in "BullMQ", "Celery":
@@ -183,10 +282,11 @@ def job_queues() -> None:
 
 
 def main() -> None:
-    tests = {it.__name__: it for it in (replica_set, cluster, without_volumes, rotation, job_queues)}
+    suites = [replica_set, cluster, node_failures, mistakes, platform, upgrade_from_release, dependency]
+    tests = {it.__name__: it for it in (*suites, without_volumes, rotation, job_queues)}
     if unknown := set(sys.argv[2:]) - set(tests):
         sys.exit(f"there is no test {unknown.pop()}; choose from {', '.join(tests)}")
-    run("ctr", "-n", "k8s.io", "images", "import", sys.argv[1])
+    kubernetes.prepare([f"{sys.argv[1]}/{name}.tar" for name in ("new", "old")])
     for name in sys.argv[2:] or tests:
         tests[name]()
     sys.exit(f"too slow: {'; '.join(too_slow)}" if too_slow else 0)

@@ -1,11 +1,13 @@
 """What happens to a release. Each event returns once it has been started."""
 
-import json
+import os
 import shutil
+import signal
 import tempfile
 import time
 
-from release import Release, run, wait
+from kubernetes import cut_off, process_of, run, wait
+from release import Release
 
 
 def upgrade(release: Release) -> None:
@@ -19,8 +21,7 @@ def restart(release: Release) -> None:
 def force_delete_primary(release: Release) -> None:
     """The kubelet still sends SIGTERM to such a pod, so its process is killed first."""
     pod = release.primaries()[0]
-    container = run("kubectl", "get", "pod", pod, "-o", "jsonpath={.status.containerStatuses[0].containerID}")
-    run("ctr", "-n", "k8s.io", "tasks", "kill", "--signal=SIGKILL", container.split("//")[1])
+    os.kill(process_of(pod), signal.SIGKILL)
     run("kubectl", "delete", "pod", pod, "--force", "--grace-period=0")
 
 
@@ -30,12 +31,8 @@ def force_delete_running_primary(release: Release) -> None:
 
 
 def cut_primary(release: Release) -> None:
-    address = release.pods()[release.primaries()[0]]
-    hardware = json.loads(run("ip", "-json", "neigh", "show", address))[0]["lladdr"]
-    port = next(it["ifname"] for it in json.loads(run("bridge", "-json", "fdb")) if it["mac"] == hardware)
-    run("ip", "link", "set", port, "nomaster")
-    time.sleep(8)
-    run("ip", "link", "set", port, "master", "kube0")
+    with cut_off(release.pods()[release.primaries()[0]]):
+        time.sleep(8)
 
 
 def delete_all_pods(release: Release) -> None:

@@ -1,6 +1,6 @@
 //! Builds the configuration from redis-server's arguments: a file, standard input and flags.
 
-use crate::process::path_of;
+use crate::process::{is_unprotected_by_default, path_of};
 use node::config::{self, Config, SentinelLine};
 use std::ffi::OsStr;
 use std::io::Read;
@@ -53,6 +53,8 @@ pub(crate) fn read(args: &[Vec<u8>]) -> Result<Settings, String> {
     text.extend(config::lines_of_arguments(rest));
     let (mut config, sentinel) = if for_sentinel {
         config::read_sentinel(&text, &mut included)?
+    } else if is_unprotected_by_default() {
+        (config::read_unprotected(&text, &mut included)?, Vec::new())
     } else {
         (config::read(&text, &mut included)?, Vec::new())
     };

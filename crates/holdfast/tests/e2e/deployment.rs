@@ -275,6 +275,28 @@ fn a_cluster_forms_and_scales_out_and_in() {
 }
 
 #[test]
+fn two_copies_on_one_host_are_exchanged_for_those_of_another_shard() {
+    let more = format!("{TWO_SHARDS}\ndeployment-replace-after 1\nappendonly yes");
+    let mut cluster = Deployment::declare(4, &more);
+    for host in 0..4 {
+        cluster.add(&format!("deployment-host host-{host}"));
+    }
+    cluster.settle();
+    let keys: Vec<String> = (0..500).map(|number| format!("key:{number}")).collect();
+    expect(cluster.proxy(0), &format!("MSET {} 1", keys.join(" 1 ")), "OK");
+    let shard_of = |index: usize| query(cluster.servers[index].port, "CLUSTER MYSHARDID").unwrap();
+    let neighbour = (1..4).find(|index| shard_of(*index) == shard_of(0)).expect("a second copy");
+    expect(cluster.servers[neighbour].port, "CONFIG SET deployment-host host-0", "OK");
+    wait_until("two whole shards, with the servers of host-0 in different ones", || {
+        let shards = [0, 1, 2, 3].map(shard_of);
+        let is_whole = |shard: &String| shards.iter().filter(|own| *own == shard).count() == 2;
+        shards[0] != shards[neighbour] && shards.iter().all(is_whole)
+    });
+    cluster.settle();
+    expect(cluster.proxy(0), &format!("EXISTS {}", keys.join(" ")), "500");
+}
+
+#[test]
 fn del_node_leaves_the_witnesses_to_the_manager() {
     let cluster =
         Deployment::start(3, "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 2");

@@ -31,7 +31,7 @@ mod settings;
 mod vote;
 
 pub use declaration::{Declaration, Shape, check_name, parse_peers};
-pub use manager::{Announcement, Manager, Situation, State, Status};
+pub use manager::{Announcement, HOLD_POPS, Manager, Situation, State, Status};
 pub use observation::ClusterNode;
 pub use order::{ORDER_LIFETIME, Order};
 pub use planner::Slots;

@@ -31,6 +31,9 @@ const URGENT_POLL: Span = Span::millis(10);
 const RECENT: Span = Span::secs(3);
 const SUPERSEDED: &str = "This server has been superseded. See lossless_reason in INFO replication";
 
+/// The argument of DEPLOYMENT REPORT with which a stopping server asks for blocking pops to wait.
+pub const HOLD_POPS: &str = "HOLD-POPS";
+
 /// What the server knows about itself.
 #[derive(Clone, Copy)]
 pub struct Situation<'s> {
@@ -47,6 +50,8 @@ pub struct Situation<'s> {
     pub settings: &'s Settings,
     /// A client waits for a change of the settings, or for their verification.
     pub is_urgent: bool,
+    /// It is about to disconnect the clients of its proxy port.
+    pub wants_pop_hold: bool,
 }
 
 /// The state of one server.
@@ -191,6 +196,11 @@ impl Manager {
     /// Announces to all peers at once whether this primary is about to be replaced.
     pub fn set_leaving(&mut self, is_leaving: bool, now: Instant) {
         self.is_leaving = is_leaving;
+        self.poll_now(now);
+    }
+
+    /// Polls all peers at once. The survey is incomplete until they have answered.
+    pub fn poll_now(&mut self, now: Instant) {
         self.peers.refresh(now);
         self.wake();
     }
@@ -330,7 +340,7 @@ impl Manager {
         self.trusted_until = self.trusted_until.max(verified_at.map(|at| at + TRUST_TIME));
         self.urgent_since = situation.is_urgent.then(|| self.urgent_since.unwrap_or(now));
         let period = self.poll_period(has_manager, now);
-        self.poll(own, period, now, out);
+        self.poll(situation, period, now, out);
         self.log_problem(now, out);
         begun
     }
@@ -383,12 +393,14 @@ impl Manager {
             absent: Vec::new(),
             cluster: silences.collect(),
             is_calm: false,
+            is_stable: false,
             new_id: self.new_id,
         };
         seen.add_peers(&self.peers, now);
         self.absent = Some(seen.absent.len());
         self.history.observe(&seen, now);
         seen.is_calm = self.history.is_calm(now);
+        seen.is_stable = self.history.has_been_calm(self.declaration.replace_after, now);
         self.vote.update(plan::candidate(&seen).filter(|_| !own.is_leader), now);
         self.is_managing = own.is_leader || (own.vote.is_some() && self.has_all_votes(own, now));
         if self.announced(now).is_some() {
@@ -465,7 +477,8 @@ impl Manager {
         self.peers.order(&step.to, &words, now, out)
     }
 
-    fn poll(&mut self, own: &Report, period: Span, now: Instant, out: &mut Out) {
+    fn poll(&mut self, situation: Situation<'_>, period: Span, now: Instant, out: &mut Out) {
+        let own = situation.own;
         let request = |polled: &Peer| {
             let mut words = vec!["DEPLOYMENT".into(), "REPORT".into()];
             // Only a member learns anything about this deployment.
@@ -480,6 +493,8 @@ impl Manager {
                     peer.clock.saturating_add(until.since(polled.received).as_millis())
                 });
                 words.extend(Announcement::words(own, &self.status, ready, self.is_leaving, until));
+            } else if situation.wants_pop_hold {
+                words.push(HOLD_POPS.into());
             }
             words
         };

@@ -24,6 +24,8 @@ pub(crate) struct Observation<'o> {
     pub(crate) cluster: Vec<(&'o ClusterNode, Span)>,
     /// No server has come or gone lately.
     pub(crate) is_calm: bool,
+    /// That has held for `deployment-replace-after`.
+    pub(crate) is_stable: bool,
     /// The ID to give a new deployment.
     pub(crate) new_id: DeploymentId,
 }

@@ -34,6 +34,9 @@ pub enum Order {
     Takeover,
     /// The slots are balanced for this number of shards.
     Balanced(u16),
+    /// Set `deployment-shards` and `deployment-replicas`. Only `holdfast scale` sends this, to a
+    /// server whose CONFIG is renamed.
+    Declare(u16, u16),
     /// Run this subcommand of CLUSTER.
     Cluster(Vec<String>),
 }
@@ -60,6 +63,7 @@ impl Order {
             Order::Failover(address) => format!("FAILOVER {address}"),
             Order::Takeover => "TAKEOVER".into(),
             Order::Balanced(shards) => format!("BALANCED {shards}"),
+            Order::Declare(shards, replicas) => format!("DECLARE {shards} {replicas}"),
             Order::Cluster(words) => format!("CLUSTER {}", words.join(" ")),
         };
         line.split(' ').map(String::from).collect()
@@ -87,6 +91,9 @@ impl Order {
             ["FAILOVER", address] => Order::Failover(Address::parse(address)?),
             ["TAKEOVER"] => Order::Takeover,
             ["BALANCED", shards] => Order::Balanced(shards.parse().ok()?),
+            ["DECLARE", shards, replicas] => {
+                Order::Declare(shards.parse().ok()?, replicas.parse().ok()?)
+            }
             ["CLUSTER", name, ..] if Order::SUBCOMMANDS.contains(name) => {
                 Order::Cluster(words[1..].iter().copied().map(String::from).collect())
             }
@@ -114,6 +121,7 @@ mod tests {
             "FAILOVER a:1",
             "TAKEOVER",
             "BALANCED 4",
+            "DECLARE 3 1",
             "CLUSTER FORGET ab12",
         ] {
             assert_eq!(parse(line).unwrap().words().join(" "), line);

@@ -4,6 +4,7 @@
 //! copy or a working witness come first. All others wait until the deployment is healthy and calm.
 
 mod copies;
+mod exchange;
 mod founding;
 mod layout;
 mod recovery;
@@ -59,6 +60,7 @@ fn plan(seen: &Observation<'_>) -> Planned {
     slots::assign(seen, &layout)?;
     recovery::take_over(seen)?;
     witnesses::repair(seen, &layout, witnesses::PATIENCE)?;
+    exchange::proceed(seen, &layout)?;
     copies::repair(&layout)?;
     copies::relieve_small_primaries(&layout)?;
     if Rule::Healthy.applies() {
@@ -68,6 +70,7 @@ fn plan(seen: &Observation<'_>) -> Planned {
     copies::relocate(seen, &layout)?;
     witnesses::spread(seen, &layout)?;
     copies::forget(seen)?;
+    exchange::begin(seen, &layout)?;
     slots::spread_primaries(seen, &layout)?;
     seen.nodes.iter().copied().try_for_each(check_sickness)?;
     seen.absent.first().map_or(Ok(()), |absent| Err(Next::Problem(absent.why.clone())))

@@ -87,6 +87,8 @@ report! {
     is_starting: bool,
     /// It is migrating slots, failing over, shutting down or saving data that it is to discard.
     is_busy: bool,
+    /// It has job workers, and holds their blocking pops because a member has asked for that.
+    holds_pops: bool,
 
     // Replication.
     /// It has keys or functions.
@@ -121,6 +123,8 @@ report! {
     is_lost: bool,
     /// The node IDs in the in-sync set.
     copies: Vec<String>,
+    /// The fewest copies with which its shard accepts writes and keeps its data in a restart.
+    needed_copies: u16,
     /// What is wrong with its disk or its network.
     sickness: Option<Sickness>,
 

@@ -21,8 +21,10 @@ pub(crate) enum Rule {
     ServedSlots,
     /// A copy is removed only while every shard is in sync, and all servers agree.
     Healthy,
-    /// A copy is removed only from a shard that has enough others on servers that stay.
+    /// Outside an exchange, a shard loses a copy only if it has enough on servers that stay.
     AddFirst,
+    /// An exchange of replicas leaves a shard the copies that it needs to write and to restart.
+    KeepWritable,
     /// Settings are written only under a version that the majorities have reserved.
     ReserveFirst,
     /// A majority counts only the servers that have the settings on disk.

@@ -36,7 +36,7 @@ pub use directives::GROUPS;
 pub use field::{OutputLimit, OutputLimits, Policy, SizeOrPercent, SlotMetrics};
 pub use kind::Kind;
 pub use notifications::KeyspaceEvents;
-pub use parser::{SentinelLine, lines_of_arguments, read, read_sentinel};
+pub use parser::{SentinelLine, lines_of_arguments, read, read_sentinel, read_unprotected};
 pub use reference::reference_page;
 pub use resources::{CpuLists, Defrag};
 pub use rewrite::{Extent, rewrite};

@@ -485,6 +485,7 @@ impl Node {
         let special = paused || self.migrations.may_delay() || !self.monitors.is_empty();
         let special = special
             || self.proxy_route.is_handing_over()
+            || self.proxy_route.holds_pops()
             || self.notifies_overwrites()
             || self.is_importing()
             || self.slot_pause.is_on()
@@ -557,6 +558,7 @@ impl Node {
         self.check_capacity(out);
         self.time_out_held_replies(now, out);
         self.tick_reply_logs(now);
+        self.proxy_route.expire_pop_hold(now.mono);
         self.check_backlog(now, out);
         self.heartbeat(now);
         self.recovery.allow_retry();

@@ -23,6 +23,8 @@ pub(crate) struct ProxyRoute {
     /// The successor while this primary's own clients may pop no job, and when that ends.
     drain: Option<(Address, Instant)>,
     handover: Option<Handover>,
+    /// Until when no client may pop a job, because another server's proxy is stopping.
+    pop_hold: Option<Instant>,
     /// The request with which each client that the proxy has passed on has authenticated.
     logins: BTreeMap<ConnId, Vec<u8>>,
     /// The state of the clients that return to the proxy once their replies are written.
@@ -53,6 +55,7 @@ impl ProxyRoute {
             replica_set: None,
             drain: None,
             handover: None,
+            pop_hold: None,
             logins: BTreeMap::new(),
             returning: BTreeMap::new(),
         }
@@ -168,6 +171,23 @@ impl ProxyRoute {
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.logins.remove(&conn);
         self.returning.remove(&conn);
+    }
+}
+
+/// The stop of another server's proxy.
+impl ProxyRoute {
+    pub(crate) fn hold_pops(&mut self, until: Instant) {
+        self.pop_hold = Some(until);
+    }
+
+    #[inline]
+    pub(crate) fn holds_pops(&self) -> bool {
+        self.pop_hold.is_some()
+    }
+
+    /// Called from cron.
+    pub(crate) fn expire_pop_hold(&mut self, now: Instant) {
+        self.pop_hold.take_if(|until| *until <= now);
     }
 }
 

@@ -1,9 +1,9 @@
 //! Shutdown state: wait for replicas to catch up, save, then exit.
 //!
 //! ```text
-//! running ─► moving clients ─► writing the initial AOF ─► waiting for replicas ─► saving ─► exit
-//!    ▲             │                      │                        │                 │
-//!    └─────────────┴──────────────────────┴─ SHUTDOWN ABORT, a failed save ──────────┘
+//! running ─► moving clients ─► holding pops ─► initial AOF ─► awaiting replicas ─► saving ─► exit
+//!    ▲             │                │               │                 │               │
+//!    └─────────────┴────────────────┴───────────────┴─ SHUTDOWN ABORT, a failed save ─┘
 //! ```
 
 use connector::{KeepClients, MoveClients};
@@ -28,6 +28,8 @@ pub(crate) struct ShutdownOptions {
     pub(crate) failover: bool,
     /// The proxy's clients have had their time to move.
     pub(crate) has_moved_clients: bool,
+    /// The members have been asked to hold their blocking pops.
+    pub(crate) has_held_pops: bool,
 }
 
 impl ShutdownOptions {
@@ -77,6 +79,9 @@ enum Stage {
     Running,
     /// Waiting until the deadline for the proxy's clients to move elsewhere.
     Moving(ShutdownOptions, Instant),
+    /// Waiting until the deadline for the members to hold their blocking pops. With `true` they do,
+    /// and job workers record their last jobs.
+    HoldingPops(ShutdownOptions, Instant, bool),
     /// The shutdown goes on once the first base of the AOF and the configuration file are complete.
     Rewriting(ShutdownOptions),
     /// Waiting until the deadline for a replica to take over, if the options ask for that, or else
@@ -125,6 +130,25 @@ impl Shutdown {
         Some(exit)
     }
 
+    /// Waits for the members to hold their blocking pops. Returns whether there is a proxy.
+    pub(crate) fn await_pop_hold(&mut self, exit: ShutdownOptions, until: Instant) -> bool {
+        if self.proxy.is_some() {
+            let exit = ShutdownOptions { has_held_pops: true, ..exit };
+            self.stage = Stage::HoldingPops(exit, until, false);
+        }
+        self.proxy.is_some()
+    }
+
+    pub(crate) fn on_pops_held(&mut self, exit: ShutdownOptions, until: Instant) {
+        self.stage = Stage::HoldingPops(exit, until, true);
+    }
+
+    /// The options of a shutdown that wants pops to be held, and whether a member holds them.
+    pub(crate) fn pop_hold(&self) -> Option<(ShutdownOptions, bool)> {
+        let Stage::HoldingPops(exit, _, is_held) = self.stage else { return None };
+        Some((exit, is_held))
+    }
+
     /// The number of clients that wait in SHUTDOWN.
     pub(crate) fn waiting(&self) -> usize {
         self.waiting.len()
@@ -159,7 +183,9 @@ impl Shutdown {
     /// Returns until when the shutdown waits for replicas or clients, if it does.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         match self.stage {
-            Stage::Moving(_, until) | Stage::Waiting(_, until) => Some(until),
+            Stage::Moving(_, until)
+            | Stage::HoldingPops(_, until, _)
+            | Stage::Waiting(_, until) => Some(until),
             _ => None,
         }
     }

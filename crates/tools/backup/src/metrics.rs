@@ -3,7 +3,7 @@
 use super::{Error, Result};
 use http_server::Server;
 use http_server::axum::{Router, routing::get};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
 /// A name, its value and its description.
 pub(super) type Metric = (&'static str, f64, &'static str);
@@ -11,7 +11,11 @@ pub(super) type Metric = (&'static str, f64, &'static str);
 pub(super) fn listen(address: SocketAddr) -> Result<TcpListener> {
     let failed =
         |error| Error::Refused(format!("cannot listen on {address}: {}", client::reason(&error)));
-    TcpListener::bind(address).map_err(failed)
+    // `[::]` means all addresses, also on a host without IPv6.
+    let any_ipv4 = (address.ip() == Ipv6Addr::UNSPECIFIED)
+        .then(|| SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port())));
+    let candidates = Vec::from_iter([address].into_iter().chain(any_ipv4));
+    TcpListener::bind(&candidates[..]).map_err(failed)
 }
 
 /// Serves what `read` returns, until the result is dropped.

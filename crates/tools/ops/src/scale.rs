@@ -1,8 +1,8 @@
 //! `holdfast scale`: declares other numbers of shards and replicas on all servers of a deployment,
 //! and waits until its manager has moved the data.
 
-use client::reply::{field, info_field};
-use client::{Address, ConnectionOptions, Connector, Endpoint, address};
+use client::reply::{field, info_field, text};
+use client::{Address, Connection, ConnectionOptions, Connector, Endpoint, address};
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
@@ -31,6 +31,9 @@ pub struct Options {
     /// Do nothing unless these numbers need fewer servers than there are
     #[arg(long)]
     only_in: bool,
+    /// Do nothing if DNS replies that the name does not exist, as before the first installation
+    #[arg(long)]
+    if_exists: bool,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
@@ -92,7 +95,13 @@ impl Shape {
 pub fn run(options: &Options) -> Result<(), Error> {
     let connector = options.connection.connector(TIMEOUT)?;
     let wanted = Shape { shards: options.shards.into(), replicas: options.replicas.into() };
-    let addresses = resolve(&options.node)?;
+    let addresses = match resolve(&options.node) {
+        Err(Error::Resolve(host, error)) if options.if_exists && is_unknown_name(&error) => {
+            println!("The name {host} does not exist, so no server has to give up its data.");
+            return Ok(());
+        }
+        addresses => addresses?,
+    };
     let mut scaler = Scaler::new(&options.node, &addresses, connector)?;
     if options.only_in && addresses.len().max(scaler.present_size()?) <= wanted.servers() {
         println!("No server has to give up its data.");
@@ -125,6 +134,29 @@ fn resolve(host: &Address) -> Result<Vec<SocketAddr>, Error> {
     let all = host.to_socket_addrs().map_err(|error| Error::Resolve(name(host), error))?;
     let (ipv4, ipv6): (Vec<_>, Vec<_>) = all.partition(SocketAddr::is_ipv4);
     Ok(if ipv4.len() >= ipv6.len() { ipv4 } else { ipv6 })
+}
+
+/// Whether DNS has answered, and not failed. The standard library gives only glibc's text for that.
+fn is_unknown_name(error: &io::Error) -> bool {
+    error.to_string().ends_with("Name or service not known")
+}
+
+/// Whether a command has failed because `rename-command` has taken its name.
+fn is_renamed(error: &client::Error) -> bool {
+    let client::Error::Reply(_, reply) = error else { return false };
+    reply.to_string().starts_with("ERR unknown command")
+}
+
+/// The numbers that a server reports to the manager, and the clock that an order has to repeat.
+fn report(connection: &mut Connection) -> client::Result<(Shape, String)> {
+    let reply = connection.query(&["DEPLOYMENT", "REPORT"])?;
+    let read = || {
+        let report = text(&reply)?;
+        let mut numbers = info_field(&report, "shape")?.split(' ').skip(1).map(str::parse);
+        let shape = Shape { shards: numbers.next()?.ok()?, replicas: numbers.next()?.ok()? };
+        Some((shape, info_field(&report, "clock")?.into()))
+    };
+    read().ok_or_else(|| connection.unexpected(&reply))
 }
 
 fn is_spare(node: &Node) -> bool {
@@ -200,7 +232,10 @@ impl Scaler {
 
     fn declared(&self, node: &Node) -> client::Result<Shape> {
         let mut connection = self.connector.connect(node.endpoint())?;
-        let reply = connection.query(&["CONFIG", "GET", SHARDS, REPLICAS])?;
+        let reply = match connection.query(&["CONFIG", "GET", SHARDS, REPLICAS]) {
+            Err(error) if is_renamed(&error) => return Ok(report(&mut connection)?.0),
+            reply => reply?,
+        };
         let number = |name| field(&reply, name)?.parse().ok();
         let shape = || Some(Shape { shards: number(SHARDS)?, replicas: number(REPLICAS)? });
         shape().ok_or_else(|| connection.unexpected(&reply))
@@ -245,7 +280,20 @@ impl Scaler {
         }
         let (shards, replicas) = (wanted.shards.to_string(), wanted.replicas.to_string());
         let mut connection = self.connector.connect(node.endpoint())?;
-        connection.configure(&["CONFIG", "SET", SHARDS, &shards, REPLICAS, &replicas])?;
+        match connection.configure(&["CONFIG", "SET", SHARDS, &shards, REPLICAS, &replicas]) {
+            Err(error) if is_renamed(&error) => {
+                let (_, clock) = report(&mut connection)?;
+                connection.query(&[
+                    "DEPLOYMENT",
+                    "ORDER",
+                    &clock,
+                    "DECLARE",
+                    &shards,
+                    &replicas,
+                ])?;
+            }
+            result => result?,
+        }
         match connection.query(&["CONFIG", "REWRITE"]) {
             Err(client::Error::Reply(..)) => {
                 println!("{} cannot save the numbers. Change its configuration too.", node.name());

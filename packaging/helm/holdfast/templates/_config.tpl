@@ -6,8 +6,15 @@ deployment-replicas {{ .Values.replicas }}
 cluster-enabled {{ gt (int .Values.shards) 1 | ternary "yes" "no" }}
 masteruser holdfast-peer
 proxy-port 6380
+{{- if (.Values.readService).enabled }}
+proxy-read-port 6381
+{{- end }}
+{{- with include "holdfast.maintenanceAddress" . }}
+proxy-maintenance-address {{ . }}
+{{- end }}
 metrics-port 9121
-maxmemory {{ include "holdfast.maxmemory" . }}
+{{- $limit := dig "limits" "memory" 0 (.Values.resources | default dict) | include "holdfast.bytes" }}
+maxmemory {{ mulf $limit .Values.maxmemoryPercent 0.01 | floor | int64 }}
 dir /data
 save ""
 {{- with .Values.persistence }}

@@ -1,8 +1,9 @@
 {{- with .Values.backup }}
 {{- if .location }}
 {{- $name := print (include "holdfast.name" $) "-backup" }}
-{{- $labels := printf "{%s, app.kubernetes.io/component: backup}" (include "holdfast.labels" $) }}
-{{- $arguments := list "--follow" "--metrics" "0.0.0.0:9121" "--snapshot-every" .snapshotEvery "--keep" .keep }}
+{{- $labels := include "holdfast.labels" (list $ "backup") }}
+{{- $selector := include "holdfast.selector" (list $ "backup") }}
+{{- $arguments := list "--follow" "--metrics" "[::]:9121" "--snapshot-every" .snapshotEvery "--keep" .keep }}
 {{- $tool := concat (list $ "backup create") $arguments (list (print (include "holdfast.peers" $) ":6379") .location) }}
 apiVersion: apps/v1
 kind: Deployment
@@ -13,12 +14,12 @@ spec:
   # A log has one writer.
   strategy: {type: Recreate}
   selector:
-    matchLabels: {{ $labels }}
+    matchLabels: {{ $selector }}
   template:
     metadata:
       labels: {{ $labels }}
       annotations:
-        checksum/password: {{ sha256sum $.Values.auth.previousPassword }}{{ $.Values.auth.hasPreviousPassword }}
+        {{- include "holdfast.passwordChecksum" $ | nindent 8 }}
     spec:
       serviceAccountName: {{ .serviceAccount | quote }}
       {{- include "holdfast.tool" $tool | nindent 6 }}
@@ -28,10 +29,10 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: {{ include "holdfast.serverLabels" $ }}
+  labels: {{ include "holdfast.labels" (list $ "server") }}
 spec:
   clusterIP: None
-  selector: {{ $labels }}
+  selector: {{ $selector }}
   ports: [{name: metrics, port: 9121}]
 {{- end }}
 {{- end }}

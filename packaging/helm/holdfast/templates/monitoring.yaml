@@ -1,16 +1,18 @@
 {{- $name := include "holdfast.name" . }}
+{{- $labels := merge dict (.Values.metrics.labels | default dict) (.Values.commonLabels | default dict) | toJson }}
 {{- if .Values.metrics.serviceMonitor }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ $name }}
-  labels: {{ toJson .Values.metrics.labels }}
+  labels: {{ $labels }}
 spec:
   selector:
-    matchLabels: {{ include "holdfast.serverLabels" . }}
-  # The rules expect the job `holdfast`.
-  jobLabel: app.kubernetes.io/name
-  endpoints: [{port: metrics}]
+    matchLabels: {{ include "holdfast.selector" (list . "server") }}
+  endpoints:
+    - port: metrics
+      # The rules expect this job.
+      relabelings: [{targetLabel: job, replacement: holdfast}]
 {{- end }}
 {{- if .Values.metrics.alertRules }}
 ---
@@ -18,12 +20,12 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ $name }}
-  labels: {{ toJson .Values.metrics.labels }}
+  labels: {{ $labels }}
 spec:
   {{- .Files.Get "alerts.yml" | nindent 2 }}
 {{- end }}
 {{- if .Values.dashboard.enabled }}
-{{- $labels := printf "{%s, app.kubernetes.io/component: dashboard}" (include "holdfast.labels" .) }}
+{{- $labels = include "holdfast.labels" (list . "dashboard") }}
 ---
 # It listens only inside its pod, for kubectl port-forward.
 apiVersion: apps/v1
@@ -33,12 +35,12 @@ metadata:
   labels: {{ $labels }}
 spec:
   selector:
-    matchLabels: {{ $labels }}
+    matchLabels: {{ include "holdfast.selector" (list . "dashboard") }}
   template:
     metadata:
       labels: {{ $labels }}
       annotations:
-        checksum/password: {{ sha256sum .Values.auth.previousPassword }}{{ .Values.auth.hasPreviousPassword }}
+        {{- include "holdfast.passwordChecksum" . | nindent 8 }}
     spec:
       {{- include "holdfast.tool" (list . "dashboard" (print (include "holdfast.peers" .) ":6379")) | nindent 6 }}
 {{- end }}

@@ -1,68 +1,59 @@
 {{- $name := include "holdfast.name" . }}
-{{- $auth := .Values.auth }}
-{{- $hasPrevious := empty $auth.existingSecret | ternary $auth.previousPassword $auth.hasPreviousPassword }}
-{{- $secrets := dict "REDISCLI_AUTH" "password" "PEER_PASSWORD" "peer-password" }}
-{{- if $hasPrevious }}{{ $_ := set $secrets "PREVIOUS_PASSWORD" "previous-password" }}{{ end }}
-{{- $users := keys $auth.users | sortAlpha }}
-{{- range $index, $user := $users }}{{ $_ := set $secrets (print "USER_" $index) (print "user-" $user) }}{{ end }}
+{{- $selector := include "holdfast.selector" (list . "server") }}
+{{- $account := .Values.serviceAccount | default dict }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  labels: {{ include "holdfast.serverLabels" . }}
+  labels: {{ include "holdfast.labels" (list . "server") }}
+  # The chart's name or alias, by which an upgrade finds these servers even under another name.
+  annotations: {holdfast/chart: {{ quote .Chart.Name }}}
 spec:
   replicas: {{ include "holdfast.pods" . }}
   serviceName: {{ $name }}-servers
   # No server is ready before the others have started.
   podManagementPolicy: Parallel
   selector:
-    matchLabels: {{ include "holdfast.serverLabels" . }}
+    matchLabels: {{ $selector }}
   template:
     metadata:
-      labels: {{ include "holdfast.serverLabels" . }}
+      labels: {{ include "holdfast.labels" (list . "server" .Values.podLabels) }}
       annotations:
-        # A change of these starts a rolling update.
-        checksum/config: {{ print (include "holdfast.config" .) $auth.password $auth.previousPassword | sha256sum }}
+        {{- include "holdfast.configAnnotation" . | nindent 8 }}
+        {{- include "holdfast.passwordChecksum" . | nindent 8 }}
         {{- range $key, $value := .Values.podAnnotations }}
         {{ quote $key }}: {{ quote $value }}
         {{- end }}
     spec:
       {{- include "holdfast.pod" . | nindent 6 }}
+      serviceAccountName: {{ $account.name | default (empty $account.create | ternary "" $name) | quote }}
+      automountServiceAccountToken: {{ $account.automountServiceAccountToken | default false }}
       priorityClassName: {{ quote .Values.priorityClassName }}
       terminationGracePeriodSeconds: 600
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       topologySpreadConstraints:
-        {{- range $key, $rule := dict "kubernetes.io/hostname" .Values.spread.nodes "topology.kubernetes.io/zone" .Values.spread.zones }}
-        - topologyKey: {{ $key }}
-          whenUnsatisfiable: {{ $rule }}
-          maxSkew: 1
-          nodeTaintsPolicy: Honor
-          labelSelector:
-            matchLabels: {{ include "holdfast.serverLabels" $ }}
+        {{- with .Values.topologySpreadConstraints }} {{ toJson . }}
+        {{- else }}{{ include "holdfast.spread" . | indent 8 }}
         {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers: {{ toJson . }}
+      {{- end }}
       containers:
         - name: server
           {{- include "holdfast.container" . | nindent 10 }}
           command: [holdfast, server, /config/holdfast.conf]
-          args: [
-            --deployment-host, $(NODE), --availability-zone, $(ZONE), --masterauth, $(PEER_PASSWORD),
-            --user, holdfast-peer, "on", ">$(PEER_PASSWORD)", "%W~*", +deployment, +ping, +psync, +replconf, +cluster|syncslots,
-            {{- range $index, $user := $users }}
-            --user, {{ quote $user }}, "on", ">$(USER_{{ $index }})", {{ range regexSplit "\\s+" (get $auth.users $user | trim) -1 }}{{ replace "$" "$$" . | quote }}, {{ end }}
-            {{- end }}
-            --user, default, "on", ">$(REDISCLI_AUTH)", {{ if $hasPrevious }}">$(PREVIOUS_PASSWORD)", {{ end }}"~*", "&*", +@all
-          ]
+          args: {{ include "holdfast.arguments" . | indent 12 | trim }}
           env:
-            - name: NODE
-              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
-            - name: ZONE
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
-            {{- range $variable, $key := $secrets }}
-            - name: {{ $variable }}
-              valueFrom: {secretKeyRef: {name: {{ include "holdfast.secret" $ }}, key: {{ $key }}}}
+            {{- include "holdfast.variables" . | nindent 12 }}
+            {{- range .Values.extraEnvVars }}
+            - {{ toJson . }}
             {{- end }}
           ports:
             - {name: redis, containerPort: 6379}
             - {name: proxy, containerPort: 6380}
+            - {name: read, containerPort: 6381}
             - {name: metrics, containerPort: 9121}
           # It succeeds during loading and long commands.
           livenessProbe:
@@ -84,10 +75,19 @@ spec:
             {{- if .Values.tls.secret }}
             - {name: tls, mountPath: /tls}
             {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+        {{- range .Values.sidecars }}
+        - {{ toJson . }}
+        {{- end }}
       volumes:
-        - {name: config, configMap: {name: {{ $name }}}}
+        {{- include "holdfast.configVolume" . | nindent 8 }}
         {{- with .Values.tls.secret }}
         - {name: tls, secret: {secretName: {{ . }}}}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
   {{- if not .Values.persistence.enabled }}
         - {name: data, emptyDir: {}}
@@ -106,8 +106,8 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
-  labels: {{ include "holdfast.serverLabels" . }}
+  labels: {{ include "holdfast.labels" (list . "server") }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{ include "holdfast.serverLabels" . }}
+    matchLabels: {{ $selector }}

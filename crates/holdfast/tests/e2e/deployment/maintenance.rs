@@ -1,11 +1,11 @@
 //! A stopping proxy tells the clients that have asked for it to move.
 
-use super::exactly_once::{CLUSTER, start};
+use super::exactly_once::{CLUSTER, SPARE, start};
 use super::standalone_proxy::Proxy;
 use super::{connect, expect, peers, tool};
 use rustix::process::Signal;
-use testkit::Process;
 use testkit::client::{Client, requests, show};
+use testkit::{Process, wait_until};
 
 /// Long enough for the steps of a test. The clients are notified after a third of it.
 const DRAIN_TIMEOUT: &str = "15";
@@ -106,4 +106,31 @@ fn an_aborted_shutdown_leaves_the_clients_where_they_are() {
     expect(set.servers[replica].port, "SHUTDOWN ABORT", "OK");
     assert_eq!(client.line("BLPOP nothing 4"), "(null)");
     assert_eq!(client.line("PING"), "+PONG");
+}
+
+/// A worker may record a job through the stopping server, after it has popped it through another.
+#[test]
+fn a_stopping_server_has_the_primary_hold_the_pops_of_all_workers() {
+    for topology in ["", CLUSTER] {
+        let mut set = start(&format!("{topology}\nlossless-lease 3000"), false);
+        let (primary, replica) = (set.primary(), set.with_role("replica")[0]);
+        let (port, mut worker) = (set.servers[primary].port, connect(set.proxy(SPARE)));
+        let mut wait_for_job = || {
+            worker.send(&requests(["BLPOP jobs 0"]));
+            expect(port, "INFO clients", "blocked_clients:1");
+            let lines = ["DEPLOYMENT REPORT HOLD-POPS", "RPUSH jobs 1", "LLEN jobs"];
+            assert_eq!(connect(port).lines(&lines)[1..], [":1", ":1"]);
+            assert_eq!(worker.replies(1), ["[jobs 1]"]);
+        };
+        wait_for_job();
+        wait_for_job();
+        worker.send(&requests(["BLPOP jobs 0"]));
+        expect(port, "INFO clients", "blocked_clients:1");
+        set.servers[replica].process.signal(Signal::TERM);
+        assert!(set.servers[replica].process.wait().success());
+        let holds = || set.servers[primary].dir.log().matches("Holding blocking pops").count();
+        wait_until("a third hold", || holds() >= 3);
+        expect(port, "RPUSH jobs 2", ":1");
+        assert_eq!(worker.replies(1), ["[jobs 2]"]);
+    }
 }

@@ -34,6 +34,8 @@ fn only_in_fails_without_an_answer() {
     // The resolver rejects the empty label without a query.
     let said = scale("nothing..invalid:6379", "1", &["--only-in"]).assert_code(1).text();
     assert!(said.contains("cannot resolve nothing..invalid:6379"), "{said}");
+    scale("nothing..invalid:6379", "1", &["--only-in", "--if-exists"]).assert_code(0);
+    scale(&at(ports::reserve()), "1", &["--only-in", "--if-exists"]).assert_code(1);
     scale(&at(ports::reserve()), "1", &["--only-in"]).assert_code(1);
     let locked = Server::with(&["--requirepass", "secret"]);
     assert!(scale(&at(locked.port), "1", &["--only-in"]).assert_code(1).text().contains("NOAUTH"));
@@ -89,6 +91,14 @@ fn only_in_completes_a_removal_that_was_declared_before() {
     scale(&seed, "2", &["--only-in"]).assert_code(0);
     let keys = Vec::from_iter(servers.iter().map(|server| server.client().integer("DBSIZE")));
     assert_eq!(keys, [2, 2, 2, 0]);
+}
+
+#[test]
+fn the_numbers_are_set_although_config_is_renamed() {
+    let servers = deployment(4, "deployment-replicas 3\nrename-command CONFIG \"\"");
+    let said = scale(&at(servers[0].port), "2", &["--only-in"]).assert_code(0).text();
+    assert!(said.contains(&format!("without data: {}.", at(servers[3].port))), "{said}");
+    assert!(said.contains("cannot save the numbers"), "{said}");
 }
 
 #[test]

@@ -60,6 +60,10 @@ impl History {
         now >= self.calm_at
     }
 
+    pub(crate) fn has_been_calm(&self, duration: Span, now: Instant) -> bool {
+        self.is_calm(now) && now.since(self.calm_at) >= duration
+    }
+
     /// For how long a node has not answered this manager.
     pub(crate) fn silence(&self, id: &str, now: Instant) -> Span {
         let absent = self.nodes.get(id).filter(|node| node.run.is_none());

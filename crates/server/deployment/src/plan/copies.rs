@@ -1,7 +1,7 @@
 //! Gives every shard its replicas, and takes data off the servers that should have none.
 
 use super::layout::{Layout, Shard, Stage, crowding};
-use super::{Next, Planned, step, when_calm};
+use super::{Next, Planned, exchange, step, when_calm};
 use crate::observation::{Node, Observation};
 use crate::order::Order;
 use crate::rule::Rule;
@@ -31,9 +31,12 @@ fn add_replica<'o>(layout: &Layout<'o>, copies: impl Fn(&Shard<'o>) -> usize) ->
         let rivals = free.clone().chain(short.clone().flat_map(Shard::nodes));
         (crowding(*node, shard.nodes()), Reverse(crowding(*node, rivals)))
     });
-    let Some(node) = best else { return Ok(()) };
+    best.map_or(Ok(()), |node| attach(node, shard.primary))
+}
+
+/// Makes a free server a replica.
+pub(super) fn attach(node: Node<'_>, primary: Node<'_>) -> Planned {
     clear(node)?;
-    let primary = shard.primary;
     let order = Order::Replicate(primary.node.clone(), primary.address().clone());
     step(node, order, format!("Making {node} a replica of {primary}"))
 }
@@ -57,7 +60,10 @@ pub(super) fn relocate<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Plann
     let regular = layout.shards.iter().filter(|shard| shard.stage != Stage::Draining);
     let has_enough = |shard: &&Shard<'o>| layout.kept_in(shard) > layout.shape.replicas;
     for shard in regular.filter(|shard| has_enough(shard) || !Rule::AddFirst.applies()) {
-        when_calm(seen, remove_copy(layout, shard))?;
+        let removal = remove_copy(layout, shard);
+        // In an exchange, the other shard needs the surplus replica, even during a rolling update.
+        let is_urgent = layout.short_shard().is_some() && layout.keeps(shard.primary);
+        if is_urgent { removal } else { when_calm(seen, removal) }?;
     }
     Ok(())
 }
@@ -75,7 +81,11 @@ fn remove_copy<'o>(layout: &Layout<'o>, shard: &Shard<'o>) -> Planned {
             ))),
         };
     }
-    let worst = replicas.max_by_key(|node| (!layout.keeps(*node), crowding(*node, shard.nodes())));
+    let short = layout.short_shard();
+    let worst = replicas.max_by_key(|node| {
+        let suitability = short.map(|short| exchange::suitability(*node, shard, short));
+        (!layout.keeps(*node), suitability, crowding(*node, shard.nodes()))
+    });
     match worst.filter(|_| shard.replicas.len() > layout.shape.replicas) {
         Some(node) => {
             Rule::Healthy.assert(layout.is_whole && shard.syncing().is_none());

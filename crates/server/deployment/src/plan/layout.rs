@@ -1,9 +1,12 @@
 //! Which servers are in which shard, and which should hold data.
 
+use super::witnesses;
 use crate::declaration::Shape;
 use crate::observation::{Node, Observation};
 use crate::rule::Rule;
+use lossless::Address;
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use wire::slot::SLOTS;
 
 pub(super) struct Layout<'o> {
@@ -146,6 +149,12 @@ impl<'o> Layout<'o> {
         shard.nodes().filter(|node| self.keeps(*node)).count()
     }
 
+    /// A shard with slots that has too few replicas.
+    pub(super) fn short_shard(&self) -> Option<&Shard<'o>> {
+        let mut regular = self.shards.iter().filter(|shard| shard.stage == Stage::Regular);
+        regular.find(|shard| shard.replicas.len() < self.shape.replicas)
+    }
+
     pub(super) fn lacks_nodes(&self) -> bool {
         self.kept.len() < self.shape.data_nodes()
     }
@@ -164,8 +173,24 @@ impl<'o> Layout<'o> {
             None if self.shape.is_cluster => "Some slots have no serving primary".into(),
             None => "No primary is serving. If that lasts, see holdfast lossless status".into(),
         };
-        (!self.is_whole).then_some(text)
+        (!self.is_whole).then(|| text + &removed_servers(seen).unwrap_or_default())
     }
+}
+
+/// Further sentences about the owners of slots and the witnesses that `deployment-peers` no longer
+/// leads to, as after a StatefulSet has been scaled in too early.
+fn removed_servers(seen: &Observation<'_>) -> Option<String> {
+    let owners = seen.cluster.iter().map(|(node, _)| node);
+    let owners = owners.filter(|node| node.has_slots && seen.find(&node.id).is_none());
+    let addresses = owners.filter_map(|node| node.address.as_ref());
+    let addresses: BTreeSet<&Address> = addresses.chain(witnesses::lost_majority(seen)).collect();
+    let names = Vec::from_iter(addresses.iter().map(ToString::to_string)).join(", ");
+    (seen.absent.is_empty() && !addresses.is_empty()).then(|| {
+        format!(
+            ". Waiting for the servers that were at {names}, which deployment-peers no longer \
+             leads to. If they were removed, start them again with their directories"
+        )
+    })
 }
 
 /// After a failover, the lossless shard shows this before a server has heard of its new primary.

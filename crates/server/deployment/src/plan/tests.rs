@@ -17,6 +17,7 @@ struct World {
     /// The servers that do not answer, and for how many seconds.
     silent: Vec<(usize, u64)>,
     is_calm: bool,
+    is_stable: bool,
 }
 
 fn address(index: usize) -> Address {
@@ -33,10 +34,12 @@ impl World {
             shape: Shape { is_cluster: shards > 1, shards, replicas },
             peers: vec![1],
             is_electable: true,
+            needed_copies: 1,
             witness: Some(WitnessId(index as u64 + 1)),
             ..Report::default()
         };
-        World { reports: (0..count).map(report).collect(), silent: Vec::new(), is_calm: true }
+        let reports = (0..count).map(report).collect();
+        World { reports, silent: Vec::new(), is_calm: true, is_stable: true }
     }
 
     /// As declared. Each primary precedes its replicas, and the first servers are witnesses.
@@ -102,6 +105,7 @@ impl World {
             absent: absent.collect(),
             cluster: Vec::new(),
             is_calm: self.is_calm,
+            is_stable: self.is_stable,
             new_id: DeploymentId(2),
         };
         seen.add_answering(&nodes.collect::<Vec<_>>(), |_, address| address.to_string());
@@ -246,6 +250,64 @@ fn servers_on_one_machine_share_a_host_whatever_their_addresses() {
     set.expect("step: Making h0:1, h2:1, h3:1 the witnesses");
 }
 
+/// Two shards. Both copies of the second, on the servers 2 and 3, share a host.
+fn crowded_cluster() -> World {
+    World::formed(4, 2, 1).with(3, |report| report.host = "h2".into())
+}
+
+#[test]
+fn replicas_are_exchanged_and_only_the_crowded_shard_lacks_a_copy() {
+    let release = |report: &mut Report| {
+        (report.is_replica, report.has_data, report.primary) = (false, false, None);
+        report.shard = None;
+    };
+    crowded_cluster().expect("step: Exchanging the replica h3:1 of h2:1");
+    let released = crowded_cluster().with(3, release);
+    released.expect("step: Making h3:1 a replica of h0:1");
+    World { is_stable: false, ..released }.expect("step: Making h3:1 a replica of h2:1");
+    let syncing = crowded_cluster().with(3, |report| {
+        (report.primary, report.shard) = (Some("0".into()), Some(ShardId(1)));
+    });
+    syncing.expect("wait: Waiting for h3:1 to be in sync");
+    let in_sync = syncing.with(0, |report| report.copies.push("3".into()));
+    let in_sync = World { is_calm: false, is_stable: false, ..in_sync };
+    in_sync.expect("step: Removing the surplus replica h1:1 of h0:1");
+    in_sync.with(1, release).expect("step: Making h1:1 a replica of h2:1");
+}
+
+#[test]
+fn replicas_are_not_exchanged_without_a_gain_or_at_a_higher_risk() {
+    let is_exchanged = |world: World| match world.observe(next) {
+        Some(Next::Step(step)) => step.text.starts_with("Exchanging"),
+        _ => false,
+    };
+    let in_zones = |world: World, zones: &str| {
+        let mut zones = zones.chars();
+        world.with_all(|report| report.zone = zones.next().unwrap().into())
+    };
+    for world in [
+        World { is_stable: false, ..crowded_cluster() },
+        crowded_cluster().with(1, |report| report.host = "h2".into()),
+        crowded_cluster().with(1, |report| report.is_electable = false),
+        crowded_cluster().with(3, |report| report.is_electable = false),
+        crowded_cluster().with(2, |report| report.needed_copies = 0),
+        in_zones(World::formed(4, 2, 1), "abcc"),
+    ] {
+        assert!(!is_exchanged(world));
+    }
+    assert!(is_exchanged(in_zones(World::formed(6, 2, 2), "abbcca")));
+}
+
+#[test]
+fn the_servers_that_were_removed_too_early_are_named() {
+    let mut set = World::formed(3, 1, 2).with(0, |report| report.is_serving = false);
+    set.reports.truncate(1);
+    set.expect(
+        "problem: No primary is serving. If that lasts, see holdfast lossless status. Waiting for \
+         the servers that were at h1:1, h2:1, which deployment-peers no longer leads to",
+    );
+}
+
 #[test]
 fn a_new_cluster_gets_no_slots_while_a_member_has_keys() {
     let joined = World::new(4, 2, 1).with_all(|report| report.deployment = Some(DeploymentId(1)));
@@ -346,6 +408,9 @@ fn removal_case(rule: Rule) -> (World, &'static str) {
             let cluster = World::formed(6, 2, 2).with_all(|report| report.shape.replicas = 1);
             (cluster.with(1, leave).with(2, leave), "Removing the surplus replica h2:1")
         }
+        Rule::KeepWritable => {
+            (crowded_cluster().with(2, |report| report.needed_copies = 2), "Exchanging")
+        }
         Rule::ReserveFirst | Rule::SavedByMajority | Rule::OutlastTrust => {
             unreachable!("the tests of the settings remove {rule:?}")
         }
@@ -356,7 +421,7 @@ fn removal_case(rule: Rule) -> (World, &'static str) {
 fn every_rule_is_needed() {
     use Rule::*;
     let rules = [Unanimity, OneDataset, LostData, StrayKeys, DistinctIds, CurrentGeneration];
-    for rule in rules.into_iter().chain([WholeSet, ServedSlots, Healthy, AddFirst]) {
+    for rule in rules.into_iter().chain([WholeSet, ServedSlots, Healthy, AddFirst, KeepWritable]) {
         let (world, harm) = removal_case(rule);
         for removed in [Some(rule), None] {
             REMOVED.set(removed);

@@ -40,6 +40,13 @@ fn is_witness(node: Node<'_>, witness: &WitnessRef) -> bool {
     }
 }
 
+/// The addresses of the witnesses that are gone, if the others are no majority.
+pub(super) fn lost_majority<'o>(seen: &Observation<'o>) -> Vec<&'o Address> {
+    let is_gone = |witness: &&WitnessRef| !seen.members().any(|node| is_witness(node, witness));
+    let gone = Vec::from_iter(current(seen).iter().filter(is_gone).map(|witness| &witness.address));
+    if 2 * gone.len() >= current(seen).len() { gone } else { Vec::new() }
+}
+
 /// Whether a witness is gone, and `node` is not one itself, so that it may have to replace that.
 pub(super) fn may_need(seen: &Observation<'_>, node: Node<'_>) -> bool {
     let is_gone = |witness| !seen.members().any(|node| is_witness(node, witness));

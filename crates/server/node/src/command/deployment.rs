@@ -9,7 +9,7 @@ use authority::discard::{Proof, Release};
 use authority::mode::ModeChange;
 use cluster::NodeId;
 use cluster::message::FailoverCause;
-use deployment::{Announcement, ORDER_LIFETIME, Order};
+use deployment::{Announcement, HOLD_POPS, ORDER_LIFETIME, Order};
 use lossless::{Address, Membership, Motive};
 use machine::{Level, Out};
 use session::Session;
@@ -23,7 +23,7 @@ const NOT_SPARE: &str = "ERR This server is not a spare";
 type Outcome = Result<(), &'static str>;
 
 impl Node {
-    /// `DEPLOYMENT REPORT [announcement ...]`.
+    /// `DEPLOYMENT REPORT [HOLD-POPS | announcement ...]`.
     pub(super) fn deployment_report(
         &mut self,
         words: &[&[u8]],
@@ -35,6 +35,9 @@ impl Node {
             return reply.error(UNDECLARED);
         }
         session.modes.is_observer = true;
+        if words == [HOLD_POPS.as_bytes()] {
+            self.hold_pops(cx.now.mono, cx.out);
+        }
         let own = self.own_report(cx.now);
         reply.bulk(own.to_string().as_bytes());
         if let Some(announcement) = Announcement::parse(words) {
@@ -91,6 +94,11 @@ impl Node {
                 .map(|id| self.replicate_from_node(id, address.target(), now, cx.out))
                 .ok_or("ERR Invalid node ID"),
             Order::Release => return self.release(session, cx),
+            Order::Declare(shards, replicas) => {
+                let line = format!("deployment-shards {shards} deployment-replicas {replicas}");
+                let words = Vec::from_iter(line.split(' ').map(str::as_bytes));
+                return self.config_set(&words, session, cx);
+            }
             Order::Cluster(words) => {
                 return self.run_in_cluster(
                     &words.iter().map(String::as_str).collect::<Vec<_>>(),

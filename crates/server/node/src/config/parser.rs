@@ -61,6 +61,18 @@ pub fn read(text: &[u8], open: Open<'_>) -> Result<Config, String> {
     reader.finish()
 }
 
+/// The same, with `protected-mode no` as the default.
+///
+/// # Errors
+/// As [`read`].
+pub fn read_unprotected(text: &[u8], open: Open<'_>) -> Result<Config, String> {
+    let mut reader = Reader::default();
+    reader.config.admission.protected_mode = false;
+    reader.config.process.source.is_unprotected = true;
+    reader.text(text, open)?;
+    reader.finish()
+}
+
 /// Parses a Sentinel's configuration, and also returns its `sentinel` lines.
 ///
 /// # Errors

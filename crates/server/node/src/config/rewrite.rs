@@ -36,7 +36,9 @@ pub fn rewrite(config: &Config, text: &[u8], extent: Extent) -> Vec<u8> {
         }
     }
     for row in rows().filter(|row| !written.contains(&row.name)) {
-        if extent == Extent::Set && config.to_write(row) == row.default.as_bytes() {
+        let is_unprotected = row.name == "protected-mode" && config.process.source.is_unprotected;
+        let default = if is_unprotected { "no" } else { row.default };
+        if extent == Extent::Set && config.to_write(row) == default.as_bytes() {
             continue;
         }
         if !signed {
@@ -116,6 +118,14 @@ fn memory(value: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn protected_mode_is_written_if_it_is_not_the_default_of_this_process() {
+        let mut config = super::super::read_unprotected(b"", &mut |_| Ok(Vec::new())).unwrap();
+        config.apply("protected-mode", &["yes"]).unwrap();
+        let text = String::from_utf8(rewrite(&config, b"", Extent::Set)).unwrap();
+        assert!(text.contains("protected-mode yes"), "{text}");
+    }
 
     #[test]
     fn a_rewrite_keeps_comments_and_order_and_is_stable() {

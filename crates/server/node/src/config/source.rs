@@ -7,6 +7,8 @@ use super::{Config, Directive};
 pub struct Source {
     /// Its absolute path; empty if there is none.
     pub path: String,
+    /// Without a directive, `protected-mode` is `no`.
+    pub(super) is_unprotected: bool,
     stand_ins: Vec<NameOverride>,
 }
 

@@ -259,7 +259,10 @@ impl Node {
         let (own, cluster) = (self.own_report(now), self.cluster_nodes());
         let others = self.member_addresses(&cluster, now.mono);
         let is_isolated = self.is_isolated(now.mono);
-        let is_urgent = self.changes.needs_reports() || self.verification.deadline().is_some();
+        let wants_pop_hold = self.shutdown.pop_hold().is_some();
+        let is_urgent = self.changes.needs_reports()
+            || self.verification.deadline().is_some()
+            || wants_pop_hold;
         let settings = self.shared.get();
         let situation = Situation {
             own: &own,
@@ -268,6 +271,7 @@ impl Node {
             is_isolated,
             settings,
             is_urgent,
+            wants_pop_hold,
         };
         if let Some(step) = self.manager.advance(situation, now.mono, out) {
             out.log(Level::Notice, format_args!("Deployment '{}': {step}", own.name));

@@ -1,6 +1,7 @@
 //! Graceful shutdown on SHUTDOWN or a signal: waits for replicas, saves and exits.
 
 mod failover;
+mod pop_hold;
 
 use crate::blocked::hold;
 use crate::clustering::ClusterState;
@@ -90,7 +91,10 @@ impl Node {
         if exit.safe && !self.is_safe_to_exit(exit.force, out) {
             return self.refuse_shutdown(out);
         }
-        if !again && !is_urgent && self.move_proxy_clients(exit, now, out) {
+        if !again
+            && !is_urgent
+            && (self.move_proxy_clients(exit, now, out) || self.request_pop_hold(exit, now.mono))
+        {
             return ExitTiming::Later;
         }
         if let Some(timing) = self.await_initial_aof(exit, out) {
@@ -194,6 +198,8 @@ impl Node {
                 self.shut_down(exit, now, out);
             }
             return;
+        } else if self.shutdown.pop_hold().is_some() {
+            return self.check_pop_hold(until, now, out);
         } else if self.shutdown.failing_over().is_some() {
             return self.check_takeover(until, now, out);
         }

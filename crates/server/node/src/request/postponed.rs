@@ -73,10 +73,10 @@ impl Node {
             self.migrations.hold(held);
             return true;
         }
-        // The handover will disconnect this worker, which might then lose the job.
-        let is_late_pop = self.proxy_route.is_handing_over()
+        // The handover or a stopping proxy may disconnect this worker, which might lose the job.
+        let is_leaving = self.proxy_route.is_handing_over() && session.resumable.is_none();
+        let is_late_pop = (is_leaving || self.proxy_route.holds_pops())
             && connector::is_blocking_pop(spec)
-            && session.resumable.is_none()
             && session.transaction.queue.is_none();
         if is_late_pop {
             let held = self.keep(spec, session, call, Awaited::Pause);

@@ -31,6 +31,8 @@ const READ_SIZE: usize = 64 << 10;
 pub(super) enum Failure {
     #[error("its backlog no longer has the next write. A larger repl-backlog-size may help")]
     NoBacklog,
+    #[error("it has restarted or resynced, and its backlog begins after the next write")]
+    NewBacklog,
     #[error("it lacks writes that the log has, because of an asynchronous failover or a restart")]
     Behind,
     #[error("it is no longer the primary")]
@@ -131,6 +133,9 @@ impl Feed {
         let refusal = match history_end(&info, cursor) {
             _ if is_new => Failure::NotReady,
             Some(end) if end <= cursor.offset => Failure::Behind,
+            _ if info.number("repl_backlog_histlen") < info.number("repl_backlog_size") => {
+                Failure::NewBacklog
+            }
             _ => Failure::NoBacklog,
         };
         if !has_backlog(&info, cursor) {

@@ -174,7 +174,7 @@ impl Shards {
                 self.failure.clear();
                 note(format_args!("Following {primary}."));
             }
-            Err(failure @ (Failure::NoBacklog | Failure::Behind)) => {
+            Err(failure @ (Failure::NoBacklog | Failure::NewBacklog | Failure::Behind)) => {
                 return Err(Gap::Lost(format!("{primary}: {failure}")));
             }
             Err(Failure::NotReady) => {}

@@ -45,12 +45,14 @@ impl Node {
             is_paused: config.deployment.is_paused,
             vote: self.manager.vote().map(String::from),
             is_busy: self.is_busy(),
+            holds_pops: self.proxy_route.holds_pops(),
             has_data: self.data.has_data(),
             is_replica: self.role.is_replica(),
             is_linked: self.primary_link.is_up(),
             is_electable: config.takeover_priority() != 0,
             replication_ids: replication_ids.map(|id| id.to_string()).collect(),
             offset: self.stream.confirmed(),
+            needed_copies: self.needed_copies(),
             sickness: self.lossless.protocol().sickness(),
             max_memory: self.reported_memory_limit(),
             used_memory: self.memory.counted(),
@@ -68,6 +70,13 @@ impl Node {
         self.describe_shard(&mut report, now.mono);
         self.describe_cluster(&mut report);
         report
+    }
+
+    /// See [`Report::needed_copies`].
+    fn needed_copies(&self) -> u16 {
+        let is_persistent = self.config.aof.on || !self.config.save.is_empty();
+        let replicas = self.min_replicas().max(usize::from(!is_persistent));
+        u16::try_from(replicas + 1).unwrap_or(u16::MAX)
     }
 
     /// See [`Report::is_busy`].

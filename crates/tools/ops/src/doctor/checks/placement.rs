@@ -108,6 +108,10 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
             if is_all { ", and has no replica elsewhere" } else { "" }
         );
         let remedy = match kind {
+            Kind::Cluster if is_declared => {
+                "Move one of these servers to another host, unless the manager exchanges the \
+                 replica within a few minutes."
+            }
             Kind::Cluster => "Exchange it for a replica on another host with CLUSTER REPLICATE.",
             _ => "Move the replica to another host.",
         };
