@@ -109,12 +109,6 @@ impl Drop for PidFile {
     }
 }
 
-/// Whether `protected-mode` defaults to `no`, as in the official images. The image's `redis-server`
-/// cannot pass that as an argument, which would override the configuration file.
-pub(crate) fn is_unprotected_by_default() -> bool {
-    std::env::var_os("HOLDFAST_PROTECTED_MODE_DEFAULT").is_some_and(|value| value == "no")
-}
-
 /// Converts bytes, which need not be UTF-8, to a path.
 pub(crate) fn path_of(bytes: &[u8]) -> &Path {
     Path::new(OsStr::from_bytes(bytes))

@@ -1,12 +1,16 @@
 //! Builds the configuration from redis-server's arguments: a file, standard input and flags.
 
-use crate::process::{is_unprotected_by_default, path_of};
+use crate::process::path_of;
 use node::config::{self, Config, SentinelLine};
 use std::ffi::OsStr;
 use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use wire::text_file::{MAX_BYTES, TOO_LARGE};
+
+/// Makes `no` the default of `protected-mode`, as in the official images. Unlike
+/// `--protected-mode no`, it does not override the configuration file.
+const UNPROTECTED_FLAG: &[u8] = b"--unprotected-by-default";
 
 /// The configuration and its origin.
 pub(crate) struct Settings {
@@ -21,6 +25,9 @@ pub(crate) struct Settings {
 /// `--directive` arguments. Later values win. `--sentinel` in any position selects Sentinel mode.
 pub(crate) fn read(args: &[Vec<u8>]) -> Result<Settings, String> {
     let for_sentinel = args.iter().any(is_sentinel_flag);
+    // The image's `redis-server` appends it to its own arguments.
+    let is_unprotected = args.last().is_some_and(|arg| arg == UNPROTECTED_FLAG);
+    let args = &args[..args.len() - usize::from(is_unprotected)];
     let args: Vec<Vec<u8>> = args.iter().filter(|arg| !is_sentinel_flag(arg)).cloned().collect();
     let mut text = Vec::new();
     let mut path = String::new();
@@ -53,7 +60,7 @@ pub(crate) fn read(args: &[Vec<u8>]) -> Result<Settings, String> {
     text.extend(config::lines_of_arguments(rest));
     let (mut config, sentinel) = if for_sentinel {
         config::read_sentinel(&text, &mut included)?
-    } else if is_unprotected_by_default() {
+    } else if is_unprotected {
         (config::read_unprotected(&text, &mut included)?, Vec::new())
     } else {
         (config::read(&text, &mut included)?, Vec::new())

@@ -42,9 +42,14 @@ spec:
 {{- end }}
 {{- /* An upgrade that keeps all pods must work even if the hook cannot read the servers, as when it turns TLS on. */}}
 {{- $pods := dig "spec" "replicas" -1 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) | int }}
-{{- /* A parent chart may add this one in an upgrade. Every namespace has that ConfigMap, if lookups work at all. */}}
-{{- $isNew := and (lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt") (not (lookup "v1" "Service" .Release.Namespace $name)) }}
-{{- $keepsPods := or (not (empty $isNew)) (and (ge $pods 0) (le $pods (include "holdfast.pods" . | int))) }}
+{{- /* Every namespace has this ConfigMap. Argo CD and `helm template` cannot look anything up. */}}
+{{- $canLookUp := lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt" | empty | not }}
+{{- /* A parent chart may add this one in an upgrade. */}}
+{{- $isNew := and $canLookUp (not (lookup "v1" "Service" .Release.Namespace $name)) }}
+{{- $keepsPods := or $isNew (and (ge $pods 0) (le $pods (include "holdfast.pods" . | int))) }}
+{{- $scale := list . "scale" "--only-in" "--shards" (toString .Values.shards) "--replicas" (toString .Values.replicas) }}
+{{- /* Argo CD runs the hook before the first installation too, and only DNS can show that no pod exists yet. */}}
+{{- if not $canLookUp }}{{ $scale = append $scale "--if-exists" }}{{ end }}
 # Before an upgrade or rollback removes pods, this moves the data off them. Otherwise it does nothing.
 apiVersion: batch/v1
 kind: Job
@@ -63,7 +68,7 @@ spec:
       labels: {{ $labels }}
     spec:
       restartPolicy: Never
-      {{- include "holdfast.tool" (list . "scale" "--only-in" "--if-exists" "--shards" (toString .Values.shards) "--replicas" (toString .Values.replicas) (print (include "holdfast.peers" .) ":6379")) | nindent 6 }}
+      {{- include "holdfast.tool" (append $scale (print (include "holdfast.peers" .) ":6379")) | nindent 6 }}
 ---
 apiVersion: v1
 kind: Pod
