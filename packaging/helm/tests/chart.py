@@ -89,7 +89,8 @@ def check_backup(release: Release) -> None:
     backup = ["kubectl", "exec", pod, "--", "holdfast", "backup"]
     wait("the log", lambda: json.loads(run(*backup, "list", "--json", "/backups"))[-1]["until"] > now, 60)
     run(*backup, "verify", "/backups")
-    print(f"{release.name:<14} backup: {run('kubectl', 'logs', pod).count('has a gap')} gaps")
+    gaps = [line for line in run("kubectl", "logs", pod).splitlines() if "has a gap" in line]
+    print(f"{release.name:<14} backup: {len(gaps)} gaps", *gaps, sep="\n")
 
 
 def replica_set() -> None:

@@ -209,3 +209,38 @@ fn the_first_format_is_restored() {
     populate(expected.port);
     assert_eq!(contents(server.port), contents(expected.port));
 }
+
+/// The log's last bytes are a message, which no file has. Later, the log lacks the last writes.
+fn continue_after_restarts(persistence: &[&str], signal: Signal) {
+    let (mut server, target, dir) = (Server::with(persistence), Server::start(), TestDir::new());
+    let mut follower = follow(server.port, &dir, &[]);
+    let missed = ["INCR count", "PUBLISH news between", "SELECT 2", "INCR count"];
+    for (archived, missed) in [("PUBLISH news last", &[][..]), ("INCR count", &missed)] {
+        server.client().lines(&["SELECT 2", "INCR count", archived]);
+        wait_for_archive(&dir);
+        follower.kill();
+        server.client().lines(missed);
+        for _ in 0..2 {
+            server.process.signal(signal);
+            server.process.wait();
+            server.restart();
+            server.client().integer("INCR restarts");
+        }
+        follower = dir.spawn(follow_command(server.port, &dir, &[]));
+    }
+    wait_for_archive(&dir);
+    assert_eq!(files(&dir.file("backups/manifests")).len(), 1, "{}", follower.log());
+    restore(&dir, target.port, &[], 0);
+    let counts = target.client().lines(&["MGET count restarts", "SELECT 2", "GET count"]);
+    assert_eq!(counts, ["[1 4]", "+OK", "4"]);
+}
+
+#[test]
+fn the_log_continues_after_crashes_of_a_server_with_an_aof() {
+    continue_after_restarts(&["--appendonly", "yes"], Signal::KILL);
+}
+
+#[test]
+fn the_log_continues_after_restarts_from_an_rdb_file() {
+    continue_after_restarts(&["--save", "3600 1"], Signal::TERM);
+}

@@ -1,5 +1,6 @@
 //! The `deployment-*` directives: founding, repair, scaling, adoption and bad input.
 
+mod backup;
 mod bad_disks;
 mod declarations;
 mod exactly_once;

@@ -8,6 +8,7 @@ mod empty_dump;
 mod load_error;
 mod loading;
 mod rdb_parser;
+mod recent_stream;
 mod repl_info;
 mod set_aside;
 
@@ -15,6 +16,7 @@ pub(crate) use aof::{AofAction, DirCheckResult};
 use empty_dump::EmptyDumps;
 pub(crate) use load_error::{LoadFailure, RejectedCommand};
 pub(crate) use loading::{LoadSource, LoadStep, Loading, Sizes, TruncatedFile};
+pub(crate) use recent_stream::RecentStream;
 pub(crate) use repl_info::SavedReplInfo;
 pub(crate) use set_aside::SetAside;
 
@@ -106,7 +108,7 @@ impl Persistence {
         &mut self,
         source: LoadSource,
         files: (FileId, Vec<String>),
-        settings: Settings,
+        settings: (Settings, RecentStream),
         options: LoadOptions,
         now: Now,
         out: &mut Out,

@@ -180,7 +180,13 @@ impl ReplicaLinks {
         now: Instant,
     ) -> PsyncDecision {
         let Some(backlog) = stream.backlog() else { return PsyncDecision::Full };
-        let verdict = self.replicas.psync(conn, asked, &stream.identity(), backlog, now);
+        let verdict = self.replicas.psync(
+            conn,
+            asked,
+            (&stream.identity(), stream.earlier_ids()),
+            backlog,
+            now,
+        );
         self.attached = true;
         self.counts[usize::from(verdict == PsyncDecision::Continue)] += 1;
         verdict

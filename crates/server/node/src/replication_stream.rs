@@ -8,7 +8,7 @@ use crate::pubsub_ranges::PubsubRanges;
 use crate::reply_table::BEGIN_GROUP;
 use lossless::DataTerm;
 use machine::{Instant, Span};
-use replication::{Backlog, Replicas, ReplicationId, ReplicationIds};
+use replication::{Backlog, EarlierIds, Replicas, ReplicationId, ReplicationIds};
 use std::ops::Range;
 use store::effects::EffectsSummary;
 use store::random::Random;
@@ -28,6 +28,7 @@ pub(crate) fn new_id(random: &mut Random) -> ReplicationId {
 /// This node's replication stream, which feeds its replicas and the AOF.
 pub(crate) struct ReplicationStream {
     identity: ReplicationIds,
+    earlier_ids: EarlierIds,
     /// The offset while there is no backlog.
     offset: u64,
     /// Created when the first reader or link to a primary needs it.
@@ -118,6 +119,7 @@ impl ReplicationStream {
     pub(crate) fn new(id: ReplicationId) -> Self {
         ReplicationStream {
             identity: ReplicationIds::new(id),
+            earlier_ids: EarlierIds::default(),
             offset: 0,
             backlog: None,
             selected: None,
@@ -139,6 +141,10 @@ impl ReplicationStream {
     /// Returns the current and previous replication IDs.
     pub(crate) fn identity(&self) -> ReplicationIds {
         self.identity
+    }
+
+    pub(crate) fn earlier_ids(&self) -> &EarlierIds {
+        &self.earlier_ids
     }
 
     /// Returns the offset after the last byte.
@@ -500,11 +506,16 @@ impl ReplicationStream {
     /// Switches to a new replication ID with no previous one.
     pub(crate) fn begin(&mut self, id: ReplicationId) {
         self.restored = None;
-        self.identity = ReplicationIds::unrelated(id, self.end());
+        self.set_unrelated(ReplicationIds::unrelated(id, self.end()));
+    }
+
+    fn set_unrelated(&mut self, identity: ReplicationIds) {
+        (self.identity, self.earlier_ids) = (identity, EarlierIds::default());
     }
 
     /// Switches to the primary's new replication ID, keeping the old one as the previous ID.
     pub(crate) fn shift_id(&mut self, id: ReplicationId) {
+        self.earlier_ids.push(self.identity.id, self.end());
         self.identity = self.identity.branch(id, self.end());
     }
 
@@ -513,7 +524,7 @@ impl ReplicationStream {
         if self.can_partial_resync() {
             self.shift_id(id);
         } else {
-            self.identity = ReplicationIds::unrelated(id, self.end());
+            self.set_unrelated(ReplicationIds::unrelated(id, self.end()));
         }
         self.diverged_at = None;
         self.restored = None;
@@ -522,7 +533,7 @@ impl ReplicationStream {
 
     /// Continues from a full sync whose snapshot was taken at `position` with `db` selected.
     pub(crate) fn adopt(&mut self, id: ReplicationId, position: u64, db: u32, limit: u64) {
-        self.identity = ReplicationIds::new(id);
+        self.set_unrelated(ReplicationIds::new(id));
         self.apply_state.db = db;
         self.last_write_offset = position;
         self.diverged_at = None;
@@ -572,7 +583,7 @@ impl ReplicationStream {
     pub(crate) fn resume(&mut self, position: u64) {
         self.offset = position;
         self.pubsub_ranges = PubsubRanges::default();
-        self.identity = ReplicationIds::unrelated(self.identity.id, position);
+        self.set_unrelated(ReplicationIds::unrelated(self.identity.id, position));
     }
 
     /// Restores the replication ID and offset from a file. A primary continues under a `new` ID: it
@@ -590,12 +601,21 @@ impl ReplicationStream {
         self.synced = true;
         self.apply_state.db = db;
         self.selected = None;
-        self.identity = ReplicationIds::new(saved);
-        if let Some(new) = new {
-            self.identity = self.identity.branch(new, position);
-        }
+        self.set_unrelated(ReplicationIds::new(saved));
         self.backlog = Some(Backlog::new(position, limit));
         self.pubsub_ranges = PubsubRanges::default();
+        if let Some(new) = new {
+            self.shift_id(new);
+        }
+    }
+
+    /// Adds what has led to the position that has just been restored.
+    pub(crate) fn restore_history(&mut self, mut ids: EarlierIds, bytes: &[u8], limit: u64) {
+        if let Some((id, end)) = self.identity.previous {
+            ids.push(id, end);
+        }
+        self.earlier_ids = ids;
+        self.backlog = Some(Backlog::restored(bytes, self.end(), limit));
     }
 
     /// Reverts to the loaded replication ID, which the new primary knows, if nothing was written

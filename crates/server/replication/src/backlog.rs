@@ -24,8 +24,10 @@ pub struct Backlog {
     tail: Vec<u8>,
     /// Offset of the first byte of `full`, or of `tail` if there is no full chunk.
     base: u64,
-    /// First offset available for a partial resync.
+    /// First offset that is retained.
     start: u64,
+    /// The bytes before this offset are from an earlier process, and only backups may read them.
+    restored_until: Option<u64>,
     limit: u64,
 }
 
@@ -63,8 +65,18 @@ impl Backlog {
             tail: Vec::with_capacity(chunk),
             base: position,
             start: position,
+            restored_until: None,
             limit,
         }
+    }
+
+    /// Creates a backlog that also has the `earlier` bytes which end at that offset.
+    pub fn restored(earlier: &[u8], position: u64, limit: u64) -> Self {
+        let mut backlog = Backlog::new(position - earlier.len() as u64, limit);
+        backlog.push(earlier);
+        backlog.restored_until = Some(position);
+        backlog.trim(None);
+        backlog
     }
 
     /// Returns the offset after the last byte.
@@ -74,7 +86,17 @@ impl Backlog {
 
     /// Returns the first offset available for a partial resync.
     pub fn start(&self) -> u64 {
+        self.start.max(self.restored_until.unwrap_or(0))
+    }
+
+    /// Returns the first offset available to a backup.
+    pub fn history_start(&self) -> u64 {
         self.start
+    }
+
+    /// Whether a backup of the previous process could still continue.
+    pub fn reaches_previous_process(&self) -> bool {
+        self.restored_until >= Some(self.start)
     }
 
     /// Returns `repl-backlog-size` in bytes.
@@ -110,7 +132,7 @@ impl Backlog {
 
     /// Whether a partial resync can start at this offset.
     pub fn contains(&self, position: u64) -> bool {
-        (self.start..=self.end()).contains(&position)
+        (self.start()..=self.end()).contains(&position)
     }
 
     /// Returns the bytes from an offset to the end of its chunk, or `None` if the offset is at the

@@ -29,7 +29,7 @@ pub use copy_report::{COPY_LOST, CopyReport, NO_PRIMARY_LINK};
 pub use data_report::{Claim, loss_error};
 pub use link::{FullResync, Link, LinkEvent, LinkOptions, ShardReport, TransferProgress};
 pub use replicas::{Handshake, PsyncDecision, ReplconfReply, Replica, ReplicaState, Replicas};
-pub use replication_id::{ReplicationId, ReplicationIds};
+pub use replication_id::{EarlierIds, ReplicationId, ReplicationIds};
 
 /// The first command of a replica's handshake.
 pub const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";

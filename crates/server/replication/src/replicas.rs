@@ -4,7 +4,7 @@
 use crate::backlog::{Backlog, BacklogSlice};
 use crate::copy_report::CopyReport;
 use crate::data_report::Claim;
-use crate::replication_id::{ReplicationId, ReplicationIds};
+use crate::replication_id::{EarlierIds, ReplicationId, ReplicationIds};
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
@@ -158,6 +158,7 @@ pub struct Replicas {
     by_conn: BTreeMap<ConnId, Replica>,
     /// A Holdfast replica has come online.
     joins: u64,
+    has_served_backup: bool,
 }
 
 impl Replicas {
@@ -292,15 +293,25 @@ impl Replicas {
         &mut self,
         conn: ConnId,
         asked: Option<(ReplicationId, u64)>,
-        identity: &ReplicationIds,
+        (identity, earlier): (&ReplicationIds, &EarlierIds),
         backlog: &Backlog,
         now: Instant,
     ) -> PsyncDecision {
         let replica = self.by_conn.entry(conn).or_insert_with(|| Replica::new(now));
         replica.last_seen = now;
         replica.sync_requested_at = now;
+        let is_backup = replica.is_backup;
+        self.has_served_backup |= is_backup;
+        let can_continue = |id, position| {
+            if is_backup {
+                (identity.shares(id, position) || earlier.shares(id, position))
+                    && (backlog.history_start()..=backlog.end()).contains(&position)
+            } else {
+                identity.shares(id, position) && backlog.contains(position)
+            }
+        };
         match asked {
-            Some((id, position)) if identity.shares(id, position) && backlog.contains(position) => {
+            Some((id, position)) if can_continue(id, position) => {
                 replica.stage = ReplicaState::Online;
                 replica.offset = position;
                 replica.acked = position;
@@ -321,6 +332,11 @@ impl Replicas {
         replica.sync_requested_at = now;
         replica.pre_psync = true;
         replica.stage = ReplicaState::WaitBgsaveStart;
+    }
+
+    /// Whether a backup has ever sent PSYNC.
+    pub fn has_served_backup(&self) -> bool {
+        self.has_served_backup
     }
 
     /// How often a Holdfast replica has come online.

@@ -1,5 +1,6 @@
 //! Replication IDs, which identify the history that a replication offset refers to.
 
+use alloc::vec::Vec;
 use core::fmt;
 
 /// A replication ID: 40 hexadecimal digits.
@@ -77,6 +78,55 @@ impl ReplicationIds {
     pub fn shares(&self, id: ReplicationId, position: u64) -> bool {
         id == self.id
             || self.previous.is_some_and(|(previous, upto)| id == previous && position <= upto)
+    }
+}
+
+/// The replication IDs that have preceded `master_replid`, each with the offset up to which it is
+/// valid. They let a backup continue after several failovers and restarts.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct EarlierIds(Vec<(ReplicationId, u64)>);
+
+impl EarlierIds {
+    /// The most IDs that are kept.
+    const LIMIT: usize = 16;
+
+    /// Adds the ID that has just ended.
+    pub fn push(&mut self, id: ReplicationId, end: u64) {
+        self.0.retain(|(other, _)| *other != id);
+        if self.0.len() == Self::LIMIT {
+            self.0.remove(0);
+        }
+        self.0.push((id, end));
+    }
+
+    /// See [`ReplicationIds::shares`].
+    pub fn shares(&self, id: ReplicationId, position: u64) -> bool {
+        self.0.iter().any(|(earlier, end)| *earlier == id && position <= *end)
+    }
+
+    /// How many there are.
+    pub fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Parses the text form.
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut ids = EarlierIds::default();
+        for entry in text.split(',').filter(|entry| !entry.is_empty()) {
+            let (id, end) = entry.split_once('=')?;
+            ids.push(ReplicationId::parse(id.as_bytes())?, end.parse().ok()?);
+        }
+        Some(ids)
+    }
+}
+
+/// `ID=OFFSET,...`, the oldest first.
+impl fmt::Display for EarlierIds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, (id, end)) in self.0.iter().enumerate() {
+            write!(f, "{}{id}={end}", if index == 0 { "" } else { "," })?;
+        }
+        Ok(())
     }
 }
 

@@ -46,6 +46,9 @@ pub(super) struct Header {
 pub(super) struct Cursor {
     pub(super) replid: String,
     pub(super) offset: u64,
+    /// How many bytes before that offset have added nothing to the log, as pub/sub messages do. The
+    /// next primary may lack them.
+    pub(super) idle_bytes: u64,
     /// `None` if reading began after the last SELECT.
     pub(super) database: Option<u32>,
     /// The slots that the shard owns at that offset.
@@ -62,9 +65,9 @@ pub(super) struct Transfer {
 
 impl Header {
     fn to_json(&self) -> Value {
-        let cursor = |Cursor { replid, offset, database, slots }: &Cursor| {
+        let cursor = |Cursor { replid, offset, idle_bytes, database, slots }: &Cursor| {
             json!({
-                "replid": replid, "offset": offset, "slots": slots.runs(),
+                "replid": replid, "offset": offset, "idle": idle_bytes, "slots": slots.runs(),
                 "database": database.unwrap_or(0), "selected": database.is_some(),
             })
         };
@@ -88,6 +91,7 @@ impl Header {
             Some(Cursor {
                 replid: cursor["replid"].as_str()?.into(),
                 offset: cursor["offset"].as_u64()?,
+                idle_bytes: cursor["idle"].as_u64().unwrap_or(0),
                 database: (cursor["selected"] != false).then_some(database),
                 slots: parse_slots(&cursor["slots"])?,
             })

@@ -214,7 +214,8 @@ impl Transfer {
                 .and_then(|()| snapshot::request_with_offset(link));
             let (replid, offset) =
                 start.map_err(|error| server.error_text(client::reason(&error)))?;
-            let cursor = Cursor { replid, offset, database: None, slots: primary.slots.clone() };
+            let cursor =
+                Cursor { replid, offset, slots: primary.slots.clone(), ..Cursor::default() };
             let located = locator.map_or(Some(Located::default()), |locate| locate(cursor.clone()));
             if let Some(located) = located {
                 return Ok(Some(Transfer { server, info, cursor, located }));

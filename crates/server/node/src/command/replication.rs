@@ -430,6 +430,14 @@ impl Node {
         let length = backlog.map_or(0, |backlog| backlog.end() - backlog.start());
         line("repl_backlog_first_byte_offset", &first);
         line("repl_backlog_histlen", &length);
+        // Only while a backup can reach further back than a replica.
+        let earlier = self.stream.earlier_ids();
+        if let Some(start) = backlog.map(|backlog| backlog.history_start() + 1)
+            && (start < first || earlier.count() > 1)
+        {
+            line("repl_history_first_byte_offset", &start);
+            line("repl_history_ids", earlier);
+        }
         text
     }
     /// Writes the INFO fields about the link to the primary.

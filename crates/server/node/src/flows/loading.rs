@@ -3,7 +3,7 @@
 use crate::file_owner::FileOwner;
 use crate::node::Node;
 use crate::persistence::{
-    LoadFailure, LoadSource, LoadStep, Loading, RejectedCommand, SavedReplInfo,
+    LoadFailure, LoadSource, LoadStep, Loading, RecentStream, RejectedCommand,
 };
 use crate::recovery::DataFile;
 use crate::replica::{CommandEnd, CommandSink};
@@ -61,8 +61,8 @@ impl Node {
             expired_before: (source == LoadSource::Dump && !follows).then_some(now.wall.millis()),
             access: self.config.stamp(now),
         };
-        let (files, settings) = ((self.file_ids.next(), paths), self.load_settings());
-        self.files.load(source, files, settings, options, now, out);
+        let settings = (self.load_settings(), RecentStream::new(self.config.repl_backlog_size));
+        self.files.load(source, (self.file_ids.next(), paths), settings, options, now, out);
     }
 
     /// Handles the completion of a file operation of the loader.
@@ -129,7 +129,7 @@ impl Node {
                 let dump = loading.source() == LoadSource::Dump;
                 self.recovery.note_loaded(if dump { DataFile::Rdb } else { DataFile::Aof });
                 self.recovery.note_restore(loading.origin().restore);
-                self.restore_replication_id(loading.origin(), now, out);
+                self.restore_replication_id(&mut loading, now, out);
                 self.saved_state_loaded(true, now, out);
             }
             LoadStep::Failed(fault) => self.loading_failed(&loading, &fault, now, out),
@@ -205,7 +205,8 @@ impl Node {
     }
 
     /// Restores the replication ID and offset from the loaded file.
-    fn restore_replication_id(&mut self, origin: SavedReplInfo, now: Now, out: &mut Out) {
+    fn restore_replication_id(&mut self, loading: &mut Loading, now: Now, out: &mut Out) {
+        let origin = loading.origin();
         // The notes in an AOF are later than its base.
         self.stream.set_term(self.stream.term().or(origin.term));
         let Some(position) = origin.offset.filter(|_| !self.stream.is_restored()) else {
@@ -216,6 +217,9 @@ impl Node {
         let new = Some(new_id(&mut self.random)).filter(|_| primary);
         let db = origin.db().min(self.data.keyspace.databases() - 1);
         self.stream.restore(id, new, position, db, self.config.repl_backlog_size);
+        if let Some((ids, bytes)) = loading.take_recent_stream().finish(id, position) {
+            self.stream.restore_history(ids, &bytes, self.config.repl_backlog_size);
+        }
         self.data.effects.record(primary);
         self.stream.set_unused_since(now.mono);
         out.log(
@@ -230,7 +234,7 @@ impl Node {
         if gone.is_empty() {
             return;
         }
-        self.restore_replication_id(loading.origin(), now, out);
+        self.restore_replication_id(loading, now, out);
         for (db, key) in gone {
             self.data.effects.command(0, &[b"DEL", &key]);
             self.commit(db, &[], &[]);

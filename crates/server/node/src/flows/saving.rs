@@ -1,8 +1,8 @@
 //! Starts and advances snapshots to files (RDB saves and AOF bases), and handles their results.
 
 use crate::node::Node;
-use crate::persistence::SavedReplInfo;
 use crate::persistence::aof::offset_annotation;
+use crate::persistence::{RecentStream, SavedReplInfo};
 use crate::recovery::DataFile;
 use crate::snapshot::{Outcome, PressureLimits, Saved, SnapshotFormat};
 use machine::{AnyMessage, FileError, FileOutput, Level, Now, Out, Span, Ticket};
@@ -57,12 +57,15 @@ impl Node {
 
     /// Returns the RDB format for a full snapshot. `base`: the file is an AOF base.
     pub(super) fn rdb_format(&self, base: bool, now: Now) -> SnapshotFormat {
-        self.form_with(
-            SavedReplInfo::fields(&self.stream, self.role.is_replicating()),
-            base,
-            self.data.keyspace.extensions(),
-            now,
-        )
+        let mut origin = SavedReplInfo::fields(&self.stream, self.role.is_replicating());
+        // Any member may be the primary that a backup finds after the restart.
+        let may_have_backup = self.is_member()
+            || self.replica_links.replicas().has_served_backup()
+            || self.stream.backlog().is_some_and(replication::Backlog::reaches_previous_process);
+        if self.shutdown.is_saving() && may_have_backup && !self.config.aof.on {
+            origin.extend(RecentStream::field(&self.stream));
+        }
+        self.form_with(origin, base, self.data.keyspace.extensions(), now)
     }
 
     /// The dump that FLUSHALL writes. The replication stream does not have that command yet, and a

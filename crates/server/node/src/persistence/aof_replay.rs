@@ -4,6 +4,7 @@
 //! file may be longer than the data that reached the disk, and then ends in zeros.
 
 use super::aof_annotations::Annotations;
+use super::recent_stream::RecentStream;
 use super::repl_info::SavedReplInfo;
 use crate::replica::{CommandEnd, CommandSink, StreamDecoder, sink_fn};
 use std::sync::Arc;
@@ -40,6 +41,7 @@ struct Checked<'r> {
     /// The file offset of `bytes`.
     at: u64,
     annotations: &'r mut Annotations,
+    recent: Option<&'r mut RecentStream>,
     /// The end of the last complete command or transaction in `bytes`.
     whole: usize,
     exact: bool,
@@ -68,10 +70,31 @@ impl CommandSink for &mut Checked<'_> {
             }
         }
         self.whole = if command_end.more { self.whole } else { command_end.end };
+        self.record(Some(args).filter(|_| !line), command_end);
     }
 }
 
 impl Checked<'_> {
+    /// Passes a command, or else an annotation, to the recent replication stream.
+    fn record(&mut self, command: Option<&[&[u8]]>, CommandEnd { more, end, .. }: CommandEnd) {
+        let Some(recent) = &mut self.recent else { return };
+        // A file's first SELECT precedes its first position.
+        let Some(position) = self.annotations.origin(self.at + end as u64) else {
+            if command.is_some_and(|args| selected(args).is_none()) {
+                recent.clear();
+            }
+            return;
+        };
+        match command {
+            Some(args) => recent.add_command(args),
+            None if more => recent.reject_unit(),
+            None => return recent.seek(position),
+        }
+        if !more {
+            recent.end_unit(position, command.and_then(selected).is_some());
+        }
+    }
+
     fn annotate(&mut self, words: &[&[u8]], command_end: CommandEnd) {
         // A line in a transaction takes effect at the end of its EXEC.
         let len = words.iter().map(|word| word.len() + 1).sum::<usize>() + 1;
@@ -99,7 +122,12 @@ impl AofReplay {
     }
 
     /// Applies every complete command.
-    pub(super) fn take(&mut self, bytes: &[u8], to: &mut dyn CommandSink) {
+    pub(super) fn take(
+        &mut self,
+        bytes: &[u8],
+        to: &mut dyn CommandSink,
+        mut recent: Option<&mut RecentStream>,
+    ) {
         self.rest.extend_from_slice(bytes);
         while !self.invalid && self.take_body() {
             let mut checked = Checked {
@@ -107,6 +135,7 @@ impl AofReplay {
                 bytes: &self.rest,
                 at: self.at,
                 annotations: &mut self.annotations,
+                recent: recent.as_deref_mut(),
                 whole: 0,
                 exact: true,
             };
@@ -229,7 +258,7 @@ mod tests {
     fn read(file: &[u8], piece: usize) -> (usize, FileEnd) {
         let (mut replay, mut applied) = (AofReplay::default(), 0);
         for piece in file.chunks(piece) {
-            replay.take(piece, &mut sink_fn(|_, _, _| applied += 1));
+            replay.take(piece, &mut sink_fn(|_, _, _| applied += 1), None);
         }
         (applied, replay.end())
     }
@@ -266,7 +295,7 @@ mod tests {
         let mut replay = AofReplay::default();
         for (end, line) in [(&b"#TS:17"[..], true), (b"*3\r\n$3", false), (b"", false)] {
             replay = AofReplay::default();
-            replay.take(&[SET, end].concat(), &mut sink_fn(|_, _, _| {}));
+            replay.take(&[SET, end].concat(), &mut sink_fn(|_, _, _| {}), None);
             assert_eq!(replay.ends_in_annotation(), line);
         }
         assert_eq!(replay.end(), FileEnd::Complete);
@@ -277,10 +306,10 @@ mod tests {
         let mut replay = AofReplay::default();
         // Written since `7dddeb9b`.
         let file = [b"#HISTORY:? 1000 0\r\n", SET, b"#RESTORE:17\r\n"].concat();
-        replay.take(&file, &mut sink_fn(|_, _, _| {}));
+        replay.take(&file, &mut sink_fn(|_, _, _| {}), None);
         assert_eq!(replay.annotations().restore, Some(17));
         assert_eq!(replay.origin().and_then(|origin| origin.offset), Some(1000 + SET.len() as u64));
-        replay.take(SET, &mut sink_fn(|_, _, _| {}));
+        replay.take(SET, &mut sink_fn(|_, _, _| {}), None);
         assert_eq!(replay.annotations().restore, None);
     }
 
@@ -298,7 +327,7 @@ mod tests {
     fn replay(file: &[u8], piece: usize) -> AofReplay {
         let mut replay = AofReplay::default();
         for piece in file.chunks(piece) {
-            replay.take(piece, &mut sink_fn(|_, _, _| {}));
+            replay.take(piece, &mut sink_fn(|_, _, _| {}), None);
         }
         replay
     }
@@ -372,6 +401,7 @@ mod tests {
                 &mut sink_fn(|args, bodies, _| {
                     assert_eq!((args.len(), args[2].len(), bodies.len()), (3, value.len(), 3));
                 }),
+                None,
             );
         }
         assert_eq!(replay.end(), FileEnd::Complete);

@@ -3,6 +3,7 @@
 //!
 //! AOF commands are returned to the node, which executes them.
 
+use super::RecentStream;
 use super::SavedReplInfo;
 use super::aof_gaps::GapCheck;
 use super::aof_replay::{AofReplay, FileEnd};
@@ -79,6 +80,7 @@ pub(crate) struct Loading {
     settings: Settings,
     loader: Loader,
     origin: SavedReplInfo,
+    recent: RecentStream,
     torn: Option<TruncatedFile>,
     gaps: GapCheck,
     /// Expired keys that a primary skipped since this was last taken. Its replicas may still have
@@ -128,7 +130,7 @@ impl Loading {
         source: LoadSource,
         file: FileId,
         mut parts: VecDeque<String>,
-        settings: Settings,
+        (settings, recent): (Settings, RecentStream),
         options: LoadOptions,
         since: Instant,
         out: &mut Out,
@@ -150,6 +152,7 @@ impl Loading {
             expired_before: options.expired_before,
             loader: Loader::new(options),
             origin: SavedReplInfo::default(),
+            recent,
             torn: None,
             gaps: GapCheck::default(),
             expired_keys: Vec::new(),
@@ -172,6 +175,10 @@ impl Loading {
     /// Returns the replication ID and offset of the data read so far.
     pub(crate) fn origin(&self) -> SavedReplInfo {
         if self.gap().is_some() { SavedReplInfo::default() } else { self.origin }
+    }
+
+    pub(crate) fn take_recent_stream(&mut self) -> RecentStream {
+        std::mem::take(&mut self.recent)
     }
 
     /// Where data is missing from the middle of the AOF or has changed, if anywhere.
@@ -271,6 +278,7 @@ impl Loading {
                 self.gaps.add_snapshot();
                 Format::Snapshot(Box::new(RdbParser::new(self.settings.clone(), leads)))
             } else {
+                self.recent.seek(self.origin);
                 Format::Commands(Box::default())
             };
         }
@@ -327,6 +335,7 @@ impl Loading {
                 Read::Item(item) => {
                     warn_of(item, &self.part.path, out);
                     self.origin.note(item);
+                    self.recent.note(item, self.origin);
                 }
             }
         }
@@ -364,7 +373,11 @@ impl Loading {
         if let Format::Commands(replay) = &mut self.part.format
             && self.torn.is_none()
         {
-            replay.take(bytes, to);
+            let is_recent = self.recent.needs(self.sizes.total.saturating_sub(self.sizes.read));
+            if !is_recent {
+                self.recent.clear();
+            }
+            replay.take(bytes, to, is_recent.then_some(&mut self.recent));
             self.part.read |= replay.is_corrupt();
         }
     }

@@ -91,12 +91,14 @@ pub(super) struct Feed {
 
 /// Whether a primary's history contains the cursor's, or may have once.
 pub(super) fn continues(info: &Info, cursor: &Cursor) -> bool {
-    ["master_replid", "master_replid2"].iter().any(|name| info.field(name) == Some(&cursor.replid))
+    history_end(info, cursor).is_some()
 }
 
 /// Whether PSYNC would succeed. One that does not would cost the primary a snapshot.
 fn has_backlog(info: &Info, cursor: &Cursor) -> bool {
-    let range = info.number("repl_backlog_first_byte_offset").zip(history_end(info, cursor));
+    let first = info.number("repl_history_first_byte_offset");
+    let first = first.or(info.number("repl_backlog_first_byte_offset"));
+    let range = first.zip(history_end(info, cursor));
     info.number("repl_backlog_active") == Some(1)
         && range.is_some_and(|(first, last)| (first..=last).contains(&(cursor.offset + 1)))
 }
@@ -105,8 +107,26 @@ fn has_backlog(info: &Info, cursor: &Cursor) -> bool {
 fn history_end(info: &Info, cursor: &Cursor) -> Option<u64> {
     if info.field("master_replid") == Some(&cursor.replid) {
         info.number("master_repl_offset").map(|offset| offset + 1)
+    } else if info.field("master_replid2") == Some(&cursor.replid) {
+        info.number("second_repl_offset")
     } else {
-        info.number("second_repl_offset").filter(|_| continues(info, cursor))
+        let entries = info.field("repl_history_ids")?.split(',');
+        let mut ends = entries.filter_map(|entry| entry.split_once('='));
+        ends.find(|(id, _)| *id == cursor.replid)?.1.parse::<u64>().ok()?.checked_add(1)
+    }
+}
+
+/// Moves a cursor back over the idle bytes that the primary lacks. It has taken a new replication
+/// ID there, and so selects the database again.
+fn rewind(info: &Info, cursor: &Cursor) -> Cursor {
+    let lacking =
+        history_end(info, cursor).map_or(0, |end| (cursor.offset + 1).saturating_sub(end));
+    let has_new_id = info.field("master_replid") != Some(&cursor.replid);
+    match cursor.idle_bytes.checked_sub(lacking).filter(|_| has_new_id) {
+        Some(idle_bytes) => {
+            Cursor { offset: cursor.offset.saturating_sub(lacking), idle_bytes, ..cursor.clone() }
+        }
+        None => cursor.clone(),
     }
 }
 
@@ -160,9 +180,10 @@ impl Feed {
 
     fn cursor(&self, start: Start<'_>, info: &Info) -> Cursor {
         let Poll { offset, slots, .. } = self.chunk.poll.clone();
-        let present = Cursor { replid: self.replid.clone(), offset, database: Some(0), slots };
+        let replid = self.replid.clone();
+        let present = Cursor { replid, offset, idle_bytes: 0, database: Some(0), slots };
         match start {
-            Start::Cursor(cursor) => cursor.clone(),
+            Start::Cursor(cursor) => rewind(info, cursor),
             Start::Present => present,
             Start::Backlog { database } => {
                 // Without a backlog, the feed is not opened.

@@ -288,10 +288,14 @@ impl Stream {
         let committed = polled.max(end_of_give(&buffer, awaited));
         let (mut at, mut words, end) = (0, Vec::new(), committed.min(buffer.len()));
         while end == committed || end >= self.needed {
+            // A restarted server sends newlines in place of the pub/sub messages that it has lost.
+            let newlines =
+                buffer[at..end.max(at)].iter().take_while(|byte| **byte == b'\n').count();
+            at += self.pass(newlines, false);
             self.answer_locate(log);
             if !self.has_slots() {
                 let (skipped, is_found) = self.find_take(&buffer[at..end], end == committed);
-                (at, self.cursor.offset) = (at + skipped, self.cursor.offset + skipped as u64);
+                at += self.pass(skipped, true);
                 if !is_found {
                     break;
                 }
@@ -309,9 +313,10 @@ impl Stream {
                 break;
             }
             self.flush = Flush::None;
+            let count = log.body.count;
             self.append(&buffer[at..at + len], &mut words, time, log)?;
-            (at, self.needed) = (at + len, 0);
-            self.cursor.offset += len as u64;
+            let is_marker = words.get(1).is_some_and(|text| text.starts_with(b"migration "));
+            (at, self.needed) = (at + self.pass(len, is_marker || log.body.count > count), 0);
         }
         buffer.consume(at);
         self.buffer = buffer;
@@ -322,6 +327,13 @@ impl Stream {
             self.mismatch_since = self.mismatch_since.or(Some(self.reached)).filter(|_| !agrees);
         }
         Ok(())
+    }
+
+    /// Moves the cursor past `len` bytes, and returns that length.
+    fn pass(&mut self, len: usize, has_effect: bool) -> usize {
+        self.cursor.offset += len as u64;
+        self.cursor.idle_bytes = if has_effect { 0 } else { self.cursor.idle_bytes + len as u64 };
+        len
     }
 
     fn answer_locate(&mut self, log: &Log) {

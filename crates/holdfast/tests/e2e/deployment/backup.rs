@@ -1,0 +1,37 @@
+//! A backup that follows a deployment.
+
+use super::exactly_once::CLUSTER;
+use super::{Deployment, PASSWORD, expect};
+use crate::backup::files;
+use crate::support::backup::{follow, follow_command, restore, wait_for_archive};
+use rustix::process::Signal;
+use testkit::{Server, TestDir};
+
+/// As when all pods are deleted: the backup stops first, and the primary hands over.
+#[test]
+fn its_log_has_no_gap_when_all_servers_restart() {
+    for directives in ["appendonly yes\nsave \"\"", &format!("{CLUSTER}\nsave 3600 1")] {
+        let mut set = Deployment::start(3, &format!("deployment-replicas 2\n{directives}"));
+        let (target, dir, login) = (Server::start(), TestDir::new(), ["--pass", PASSWORD]);
+        expect(set.proxy(0), "SET first 0", "OK");
+        let mut follower = follow(set.first, &dir, &login);
+        follower.kill();
+        let first = set.primary();
+        expect(set.proxy(first), "SET before 1", "OK");
+        set.signal(&[first], Signal::TERM);
+        assert!(set.servers[first].process.wait().success());
+        let others = [(first + 1) % 3, (first + 2) % 3];
+        expect(set.proxy(others[0]), "SET between 2", "OK");
+        set.signal(&others, Signal::TERM);
+        others.iter().for_each(|index| assert!(set.servers[*index].process.wait().success()));
+        set.servers.iter_mut().for_each(|server| server.respawn().expect("a restart"));
+        set.settle();
+        expect(set.proxy(0), "SET after 3", "OK");
+
+        follower = dir.spawn(follow_command(set.first, &dir, &login));
+        wait_for_archive(&dir);
+        assert_eq!(files(&dir.file("backups/manifests")).len(), 1, "{}", follower.log());
+        restore(&dir, target.port, &[], 0);
+        assert_eq!(target.client().line("MGET first before between after"), "[0 1 2 3]");
+    }
+}
