@@ -90,6 +90,14 @@ impl Options {
         let address = self.maintenance_address.clone()?;
         Some(MoveClients { address, timeout: Span::secs(self.drain_timeout) })
     }
+
+    /// Whether a deployment's proxy may be one of several behind a load balancer. The clients of a
+    /// proxy that listens only on loopback have all their connections there.
+    fn is_load_balanced(&self) -> bool {
+        let is_remote = |word: &String| bound(word).is_ok_and(|(ip, _)| !ip.is_loopback());
+        !self.deployment.is_empty()
+            && (self.maintenance_address.is_some() || self.bind.iter().any(is_remote))
+    }
 }
 
 fn maintenance_address(text: &str) -> Result<MaintenanceAddress, &'static str> {
@@ -125,6 +133,7 @@ fn run_relay(options: &Options, fronts: Vec<Frontend>, tls: ProxyTls) -> Result<
         tls,
         io_threads: options.io_threads.into(),
         maintenance: options.maintenance(),
+        is_load_balanced: options.is_load_balanced(),
     };
     serve(endpoints, options.clients, post, log(), || {})
 }
@@ -151,6 +160,8 @@ pub(crate) struct ProxyEndpoints {
     pub(crate) tls: ProxyTls,
     pub(crate) io_threads: usize,
     pub(crate) maintenance: Option<MoveClients>,
+    /// The primaries have to hold their blocking pops while the proxy stops.
+    pub(crate) is_load_balanced: bool,
 }
 
 /// Serves up to `clients` clients until shutdown. Returns whether it exited successfully. Calls
@@ -175,7 +186,12 @@ pub(crate) fn serve(
         statistics: endpoints.statistics,
         host,
     };
-    let relay = StandaloneProxy::new(setup, tls.connects(), endpoints.maintenance);
+    let relay = StandaloneProxy::new(
+        setup,
+        tls.connects(),
+        endpoints.maintenance,
+        endpoints.is_load_balanced,
+    );
     let supervisor = Supervisor::new("systemd");
     let options = driver::Options {
         log,

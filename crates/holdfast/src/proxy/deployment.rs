@@ -21,6 +21,7 @@ pub(super) fn run(options: &Options, tls: ProxyTls) -> Result<bool, String> {
         connects_with_tls: tls.connects(),
         port: options.port,
         maintenance: options.maintenance(),
+        is_load_balanced: options.is_load_balanced(),
     };
     check_port(options)?;
     match identify(options, &config, &tls)? {

@@ -18,6 +18,7 @@ impl StandaloneProxy {
         setup: RelaySetup,
         tls_to_servers: bool,
         maintenance: Option<MoveClients>,
+        is_load_balanced: bool,
     ) -> Self {
         let listen = setup.frontends.iter().flat_map(|front| &front.listen);
         let mut awaited: Vec<ListenOn> =
@@ -31,7 +32,8 @@ impl StandaloneProxy {
         StandaloneProxy {
             relay: Relay::new(setup)
                 .with_tls_to_servers(tls_to_servers)
-                .with_maintenance(maintenance),
+                .with_maintenance(maintenance)
+                .with_pop_hold(is_load_balanced),
             awaited,
             places,
         }

@@ -109,6 +109,7 @@ fn serve(arguments: &Arguments, log: &Log) -> Result<bool, String> {
         tls: super::ProxyTls::default(),
         io_threads: 1,
         maintenance: None,
+        is_load_balanced: false,
     };
     // Removed only after the ports close, so that its removal means a new proxy can start.
     let pid_file = Arc::new(OnceLock::new());

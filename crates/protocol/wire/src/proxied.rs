@@ -12,6 +12,14 @@ pub const SLOT_CURSOR: &[u8] = b"slots:";
 /// The fieldset of a HIMPORT SET whose values follow the names of their fields.
 pub const INLINE_FIELDSET: &[u8] = b"holdfast:inline";
 
+/// The option of DEPLOYMENT REPORT and ROUTE with which a stopping server or standalone proxy asks
+/// a primary to hold its blocking pops for a moment.
+pub const HOLD_POPS: &str = "HOLD-POPS";
+
+/// The error for that option of DEPLOYMENT ROUTE, if the user is restricted to some keys.
+pub const MAY_NOT_HOLD_POPS: &str = "NOPERM Job workers may lose a job when this proxy stops, \
+    because its user may not hold their blocking pops. Give that user the key pattern %W~*";
+
 /// The error of a replica for a proxy's read, which the proxy then sends to the primary.
 pub const NOT_IN_SYNC: &str = "MASTERDOWN This replica is not in sync with its primary";
 

@@ -12,12 +12,14 @@
 //! | `vote` | who manages while no shard is serving |
 //! | `manager` | when to poll, plan and repeat |
 //! | `settings` | the directives and users that all servers share, and how they change |
+//! | `departure` | whether a cluster can do without a node that is stopping |
 //! | `service_watch` | whether the deployment can do without a server that has damaged files |
 //!
 //! Failover does not depend on this crate.
 #![forbid(unsafe_code)]
 
 mod declaration;
+mod departure;
 mod link;
 mod manager;
 mod observation;
@@ -31,7 +33,8 @@ mod settings;
 mod vote;
 
 pub use declaration::{Declaration, Shape, check_name, parse_peers};
-pub use manager::{Announcement, HOLD_POPS, Manager, Situation, State, Status};
+pub use departure::Need;
+pub use manager::{Announcement, Manager, Situation, State, Status};
 pub use observation::ClusterNode;
 pub use order::{ORDER_LIFETIME, Order};
 pub use planner::Slots;

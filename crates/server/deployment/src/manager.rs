@@ -31,9 +31,6 @@ const URGENT_POLL: Span = Span::millis(10);
 const RECENT: Span = Span::secs(3);
 const SUPERSEDED: &str = "This server has been superseded. See lossless_reason in INFO replication";
 
-/// The argument of DEPLOYMENT REPORT with which a stopping server asks for blocking pops to wait.
-pub const HOLD_POPS: &str = "HOLD-POPS";
-
 /// What the server knows about itself.
 #[derive(Clone, Copy)]
 pub struct Situation<'s> {
@@ -494,7 +491,7 @@ impl Manager {
                 });
                 words.extend(Announcement::words(own, &self.status, ready, self.is_leaving, until));
             } else if situation.wants_pop_hold {
-                words.push(HOLD_POPS.into());
+                words.push(wire::proxied::HOLD_POPS.into());
             }
             words
         };

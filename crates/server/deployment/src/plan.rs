@@ -60,6 +60,7 @@ fn plan(seen: &Observation<'_>) -> Planned {
     slots::assign(seen, &layout)?;
     recovery::take_over(seen)?;
     witnesses::repair(seen, &layout, witnesses::PATIENCE)?;
+    copies::rescue(seen, &layout)?;
     exchange::proceed(seen, &layout)?;
     copies::repair(&layout)?;
     copies::relieve_small_primaries(&layout)?;

@@ -87,6 +87,10 @@ report! {
     is_starting: bool,
     /// It is migrating slots, failing over, shutting down or saving data that it is to discard.
     is_busy: bool,
+    /// It has been asked to stop.
+    is_stopping: bool,
+    /// It delays that until the manager has replaced it: see [`Need`](crate::Need).
+    is_retained: bool,
     /// It has job workers, and holds their blocking pops because a member has asked for that.
     holds_pops: bool,
 

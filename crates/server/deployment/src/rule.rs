@@ -25,6 +25,9 @@ pub(crate) enum Rule {
     AddFirst,
     /// An exchange of replicas leaves a shard the copies that it needs to write and to restart.
     KeepWritable,
+    /// A node that is to stop safely stays while its shard has no other copy, or while the other
+    /// witnesses are no majority.
+    StayWhileNeeded,
     /// Settings are written only under a version that the majorities have reserved.
     ReserveFirst,
     /// A majority counts only the servers that have the settings on disk.

@@ -1,9 +1,9 @@
 //! Shutdown state: wait for replicas to catch up, save, then exit.
 //!
 //! ```text
-//! running ─► moving clients ─► holding pops ─► initial AOF ─► awaiting replicas ─► saving ─► exit
-//!    ▲             │                │               │                 │               │
-//!    └─────────────┴────────────────┴───────────────┴─ SHUTDOWN ABORT, a failed save ─┘
+//! running ─► moving clients ─► initial AOF ─► awaiting replicas ─► saving ─► holding pops ─► exit
+//!    ▲             │                │                 │               │
+//!    └─────────────┴────────────────┴─ SHUTDOWN ABORT, a failed save ─┘
 //! ```
 
 use connector::{KeepClients, MoveClients};
@@ -28,8 +28,6 @@ pub(crate) struct ShutdownOptions {
     pub(crate) failover: bool,
     /// The proxy's clients have had their time to move.
     pub(crate) has_moved_clients: bool,
-    /// The members have been asked to hold their blocking pops.
-    pub(crate) has_held_pops: bool,
 }
 
 impl ShutdownOptions {
@@ -64,6 +62,11 @@ pub(crate) struct Shutdown {
     /// The machine that serves `proxy-port`.
     proxy: Option<Address>,
     stage: Stage,
+    pop_hold: PopHold,
+    /// A shutdown that begins once the cluster can do without this node.
+    departure: Option<ShutdownOptions>,
+    /// The cluster has been found to need it.
+    is_retained: bool,
     /// A signal received while cron was suspended.
     signal: Option<Signal>,
     waiting: Vec<ConnId>,
@@ -79,9 +82,6 @@ enum Stage {
     Running,
     /// Waiting until the deadline for the proxy's clients to move elsewhere.
     Moving(ShutdownOptions, Instant),
-    /// Waiting until the deadline for the members to hold their blocking pops. With `true` they do,
-    /// and job workers record their last jobs.
-    HoldingPops(ShutdownOptions, Instant, bool),
     /// The shutdown goes on once the first base of the AOF and the configuration file are complete.
     Rewriting(ShutdownOptions),
     /// Waiting until the deadline for a replica to take over, if the options ask for that, or else
@@ -91,9 +91,39 @@ enum Stage {
     Saving(ShutdownOptions),
 }
 
+/// The last step before the exit, in which the members hold their blocking pops. The files are
+/// final by then, so it cannot be aborted.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum PopHold {
+    #[default]
+    Unneeded,
+    Planned,
+    /// Waiting until the deadline for the members' replies.
+    Requested(Instant),
+    /// Job workers have until the deadline to record their last jobs.
+    Granted(Instant),
+}
+
 impl Shutdown {
     pub(crate) fn new(proxy: Option<Address>) -> Self {
         Shutdown { proxy, ..Shutdown::default() }
+    }
+
+    pub(crate) fn await_departure(&mut self, exit: ShutdownOptions) {
+        self.departure = Some(exit);
+    }
+
+    pub(crate) fn departure(&self) -> Option<ShutdownOptions> {
+        self.departure
+    }
+
+    /// Records that the cluster needs this node. Returns whether that is new.
+    pub(crate) fn retain(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_retained, true)
+    }
+
+    pub(crate) fn is_retained(&self) -> bool {
+        self.is_retained
     }
 
     /// Has the proxy send maintenance notifications. Returns whether there is a proxy.
@@ -130,23 +160,21 @@ impl Shutdown {
         Some(exit)
     }
 
-    /// Waits for the members to hold their blocking pops. Returns whether there is a proxy.
-    pub(crate) fn await_pop_hold(&mut self, exit: ShutdownOptions, until: Instant) -> bool {
-        if self.proxy.is_some() {
-            let exit = ShutdownOptions { has_held_pops: true, ..exit };
-            self.stage = Stage::HoldingPops(exit, until, false);
+    pub(crate) fn pop_hold(&self) -> PopHold {
+        self.pop_hold
+    }
+
+    /// Has no effect without a proxy, whose clients are the ones that need the hold.
+    pub(crate) fn set_pop_hold(&mut self, state: PopHold) {
+        self.pop_hold = if self.proxy.is_some() { state } else { PopHold::Unneeded };
+    }
+
+    /// Returns until when the exit waits for that hold, if it does.
+    pub(crate) fn pop_hold_deadline(&self) -> Option<Instant> {
+        match self.pop_hold {
+            PopHold::Requested(until) | PopHold::Granted(until) => Some(until),
+            PopHold::Unneeded | PopHold::Planned => None,
         }
-        self.proxy.is_some()
-    }
-
-    pub(crate) fn on_pops_held(&mut self, exit: ShutdownOptions, until: Instant) {
-        self.stage = Stage::HoldingPops(exit, until, true);
-    }
-
-    /// The options of a shutdown that wants pops to be held, and whether a member holds them.
-    pub(crate) fn pop_hold(&self) -> Option<(ShutdownOptions, bool)> {
-        let Stage::HoldingPops(exit, _, is_held) = self.stage else { return None };
-        Some((exit, is_held))
     }
 
     /// The number of clients that wait in SHUTDOWN.
@@ -183,10 +211,8 @@ impl Shutdown {
     /// Returns until when the shutdown waits for replicas or clients, if it does.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         match self.stage {
-            Stage::Moving(_, until)
-            | Stage::HoldingPops(_, until, _)
-            | Stage::Waiting(_, until) => Some(until),
-            _ => None,
+            Stage::Moving(_, until) | Stage::Waiting(_, until) => Some(until),
+            _ => self.pop_hold_deadline(),
         }
     }
 
@@ -229,6 +255,11 @@ impl Shutdown {
         matches!(self.stage, Stage::Saving(_))
     }
 
+    /// Whether the files would miss a further change of the data.
+    pub(crate) fn is_final(&self) -> bool {
+        self.is_saving() || self.pop_hold_deadline().is_some()
+    }
+
     /// Stops waiting for the final save. Returns the options if the shutdown was in that stage.
     pub(crate) fn take_saving(&mut self) -> Option<ShutdownOptions> {
         let Stage::Saving(exit) = self.stage else { return None };
@@ -236,15 +267,16 @@ impl Shutdown {
         Some(exit)
     }
 
-    /// Whether a shutdown is waiting for the AOF, replicas or a save.
+    /// Whether a shutdown is waiting for clients, the AOF, replicas or a save.
     pub(crate) fn is_in_progress(&self) -> bool {
-        !matches!(self.stage, Stage::Running)
+        !matches!(self.stage, Stage::Running) || self.pop_hold_deadline().is_some()
     }
 
     /// Cancels the shutdown. Returns whether one was pending.
     pub(crate) fn abort(&mut self) -> bool {
         (self.asked, self.replaced_at) = (Vec::new(), None);
-        let signalled = self.signal.take().is_some();
+        let signalled = self.signal.take().is_some() | self.departure.take().is_some();
+        self.is_retained = false;
         !matches!(std::mem::take(&mut self.stage), Stage::Running) || signalled
     }
 

@@ -6,7 +6,9 @@
 
 mod peers;
 
-use connector::{ClientsMoved, Credentials, MoveClients, ReplicaSetRoute, Route, RouteTls, Target};
+use connector::{
+    ClientsMoved, Credentials, DRAIN_TIME, MoveClients, ReplicaSetRoute, Route, RouteTls, Target,
+};
 use machine::{Action, Address, Detail, Event, Instant, Level, Machine, Now, Out, Status};
 use peers::Peers;
 use std::sync::{Arc, OnceLock};
@@ -27,6 +29,9 @@ pub struct DeploymentConfig {
     pub port: u16,
     /// What the forwarder is sent before the process stops.
     pub maintenance: Option<MoveClients>,
+    /// A job worker may use this proxy together with others, so the primary has to hold the
+    /// blocking pops before the process stops.
+    pub is_load_balanced: bool,
 }
 
 /// What the servers have said about their deployment.
@@ -63,6 +68,8 @@ pub struct DeploymentDiscovery {
     config: DeploymentConfig,
     peers: Peers,
     task: Task,
+    /// When job workers have had the time to record their last jobs.
+    exit_at: Option<Instant>,
     has_reported_ready: bool,
     has_logged_conflict: bool,
 }
@@ -94,6 +101,7 @@ impl DeploymentDiscovery {
             config,
             peers,
             task,
+            exit_at: None,
             has_reported_ready: false,
             has_logged_conflict: false,
         }
@@ -146,13 +154,22 @@ impl DeploymentDiscovery {
         false
     }
 
-    fn stop(&mut self, out: &mut Out) {
-        if let (Task::Follow(following), Some(request)) = (&mut self.task, &self.config.maintenance)
+    /// Takes the next step of the shutdown: moves the clients, has the pops held, or exits.
+    fn stop(&mut self, now: Instant, out: &mut Out) {
+        let Task::Follow(following) = &mut self.task else {
+            return out.act(Action::Exit { status: 0 });
+        };
+        if let Some(request) = &self.config.maintenance
             && !std::mem::replace(&mut following.is_stopping, true)
         {
             return out.send_message(following.forwarder, Box::new(request.clone()));
         }
-        out.act(Action::Exit { status: 0 });
+        if !self.config.is_load_balanced {
+            out.act(Action::Exit { status: 0 });
+        } else if self.exit_at.is_none() {
+            self.peers.request_pop_hold(now, out);
+            self.exit_at = Some(now + DRAIN_TIME);
+        }
     }
 }
 
@@ -226,12 +243,17 @@ fn target_of(reply: &RouteReply) -> Option<Target> {
 
 impl Machine for DeploymentDiscovery {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
+        if self.exit_at.take_if(|at| *at <= now.mono).is_some() {
+            out.act(Action::Exit { status: 0 });
+        }
         match event {
             event if self.peers.handle(&event, now.mono, out) => self.advance(out),
             Event::Connected { conn, .. } => out.close(conn),
             Event::Received { bytes, .. } => out.consumed(bytes.len()),
-            Event::Signal(_) => self.stop(out),
-            Event::Message { message, .. } if message.is::<ClientsMoved>() => self.stop(out),
+            Event::Signal(_) => self.stop(now.mono, out),
+            Event::Message { message, .. } if message.is::<ClientsMoved>() => {
+                self.stop(now.mono, out);
+            }
             _ => {}
         }
     }
@@ -241,6 +263,6 @@ impl Machine for DeploymentDiscovery {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        Some(self.peers.deadline())
+        self.exit_at.into_iter().chain([self.peers.deadline()]).min()
     }
 }

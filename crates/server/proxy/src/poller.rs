@@ -46,6 +46,16 @@ impl Poller {
         Poller { target, outcome: None, next: Instant(0), greeting, request, tls, link: Link::None }
     }
 
+    /// Polls with another request from now on, and sends that at once if it is connected.
+    pub(crate) fn set_request(&mut self, words: &[&str], now: Instant, out: &mut Out) {
+        self.request.clear();
+        wire::request::encode(words, &mut self.request);
+        if let Link::Open(conn, missing) = self.link {
+            out.queue(conn, &self.request);
+            (self.link, self.next) = (Link::Open(conn, missing + 1), now + TIMEOUT);
+        }
+    }
+
     /// Takes the next step if it is due. `tokens` counts the attempts of all pollers.
     pub(crate) fn wake(&mut self, tokens: &mut u64, now: Instant, out: &mut Out) {
         if now < self.next {

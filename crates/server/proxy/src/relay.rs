@@ -97,6 +97,15 @@ impl Relay {
         self
     }
 
+    /// Sets whether it has the primaries of its deployment hold their blocking pops when it stops.
+    #[must_use]
+    pub fn with_pop_hold(mut self, is_load_balanced: bool) -> Self {
+        if is_load_balanced {
+            self.shutdown.set_load_balanced();
+        }
+        self
+    }
+
     /// Sets whether connections to servers use TLS.
     #[must_use]
     pub fn with_tls_to_servers(mut self, tls: bool) -> Self {

@@ -26,6 +26,9 @@ appendfsync {{ .appendfsync }}
 lossless-auto-takeover yes
 {{- end }}
 {{- end }}
+{{- if and (not .Values.persistence.enabled) (gt (int .Values.shards) 1) (gt (int .Values.replicas) 0) }}
+shutdown-on-sigterm "safe failover"
+{{- end }}
 {{- if .Values.tls.secret }}
 port 0
 tls-port 6379

@@ -2,13 +2,15 @@
 
 use super::exactly_once::{CLUSTER, SPARE, start};
 use super::standalone_proxy::Proxy;
-use super::{connect, expect, peers, tool};
+use super::{Deployment, connect, expect, peers, tool};
 use rustix::process::Signal;
 use testkit::client::{Client, requests, show};
-use testkit::{Process, wait_until};
+use testkit::{Process, holdfast_command, wait_until};
 
 /// Long enough for the steps of a test. The clients are notified after a third of it.
 const DRAIN_TIMEOUT: &str = "15";
+/// What a primary logs when a hold of its blocking pops begins.
+const HOLDING: &str = "Holding blocking pops";
 
 fn subscribe(port: u16, library: &str, kind: &str) -> Client {
     let mut client = connect(port);
@@ -128,9 +130,87 @@ fn a_stopping_server_has_the_primary_hold_the_pops_of_all_workers() {
         expect(port, "INFO clients", "blocked_clients:1");
         set.servers[replica].process.signal(Signal::TERM);
         assert!(set.servers[replica].process.wait().success());
-        let holds = || set.servers[primary].dir.log().matches("Holding blocking pops").count();
+        let holds = || set.servers[primary].dir.log().matches(HOLDING).count();
         wait_until("a third hold", || holds() >= 3);
         expect(port, "RPUSH jobs 2", ":1");
         assert_eq!(worker.replies(1), ["[jobs 2]"]);
     }
+}
+
+/// Connects a job worker that waits for a job.
+fn start_worker(set: &Deployment) -> Client {
+    let mut worker = connect(set.proxy(SPARE));
+    worker.send(&requests(["BLPOP jobs 0"]));
+    expect(set.servers[set.primary()].port, "INFO clients", "blocked_clients:1");
+    worker
+}
+
+/// A hold before the save would be over when the proxy port closes.
+#[test]
+fn the_pops_are_held_after_the_final_save() {
+    for topology in ["", CLUSTER] {
+        let mut set = start(&format!("{topology}\nlossless-lease 3000\nsave 3600 1"), false);
+        let (primary, replica) = (set.primary(), set.with_role("replica")[0]);
+        expect(set.servers[primary].port, "MSET {a}1 v {a}2 v {a}3 v", "OK");
+        let (port, mut worker) = (set.servers[replica].port, start_worker(&set));
+        expect(port, "DBSIZE", ":3");
+        expect(port, "CONFIG SET rdb-key-save-delay 100000000", "OK");
+        set.servers[replica].process.signal(Signal::TERM);
+        set.servers[replica].dir.wait_for_log("Saving the final RDB snapshot");
+        assert!(!set.servers[primary].dir.log().contains(HOLDING));
+        expect(port, "CONFIG SET rdb-key-save-delay 0", "OK");
+        assert!(set.servers[replica].process.wait().success());
+        set.servers[primary].dir.wait_for_log(HOLDING);
+        expect(set.servers[primary].port, "RPUSH jobs 1", ":1");
+        assert_eq!(worker.replies(1), ["[jobs 1]"]);
+    }
+}
+
+#[test]
+fn a_standalone_proxy_has_the_pops_held_only_if_it_may_be_behind_a_load_balancer() {
+    for topology in ["", CLUSTER] {
+        let tenant = "user tenant on >pw ~tenant:* +@all";
+        let set = start(&format!("{topology}\nlossless-lease 3000\n{tenant}"), false);
+        let (primary, mut worker) = (&set.servers[set.primary()], start_worker(&set));
+        let run_and_stop = |options: &[&str]| {
+            let command = holdfast_command(&[&["proxy", "--pass", "pw"], options].concat());
+            let mut proxy = Proxy::start(command, &peers(set.first, 4));
+            proxy.wait_until_ready();
+            let _client = connect(proxy.port);
+            proxy.process.signal(Signal::TERM);
+            assert!(proxy.process.wait().success());
+            proxy.process.log()
+        };
+        run_and_stop(&["--user", "app"]);
+        let log = run_and_stop(&["--user", "tenant", "--maintenance-address", "db.example"]);
+        assert!(log.contains("may not hold their blocking pops"), "{log}");
+        assert!(!primary.dir.log().contains(HOLDING));
+        run_and_stop(&["--user", "app", "--maintenance-address", "db.example"]);
+        primary.dir.wait_for_log(HOLDING);
+        expect(primary.port, "RPUSH jobs 1", ":1");
+        assert_eq!(worker.replies(1), ["[jobs 1]"]);
+    }
+}
+
+/// As after `kubectl scale` of a cluster without volumes.
+#[test]
+fn a_shard_outlives_the_stop_of_all_its_servers() {
+    let directives = "cluster-enabled yes\ndeployment-shards 3\ndeployment-replicas 1\nsave \"\"\n\
+                      shutdown-on-sigterm \"safe failover\"\nlossless-lease 3000";
+    let mut cluster = Deployment::start(6, directives);
+    (0..100).for_each(|key| expect(cluster.proxy(0), &format!("SET {key} value"), "OK"));
+    // The shard of the lowest slot has the manager, and the first servers are witnesses.
+    let has_first_slot = |index: &usize| {
+        let mut client = connect(cluster.servers[*index].port);
+        client.lines(&["READONLY", "GET {06S}"])[1] == "(null)"
+    };
+    let (ending, staying): (Vec<usize>, Vec<usize>) = (0..6).partition(has_first_slot);
+    assert_eq!(ending.len(), 2);
+    cluster.signal(&ending, Signal::TERM);
+    ending.iter().for_each(|index| assert!(cluster.servers[*index].process.wait().success()));
+    expect(cluster.proxy(staying[0]), "DBSIZE", ":100");
+    expect(cluster.proxy(staying[0]), "SET {06S} value", "OK");
+
+    cluster.signal(&staying, Signal::TERM);
+    staying.iter().for_each(|index| assert!(cluster.servers[*index].process.wait().success()));
 }

@@ -16,6 +16,36 @@ pub(super) fn repair(layout: &Layout<'_>) -> Planned {
     add_replica(layout, |shard| shard.nodes().count())
 }
 
+/// Gives a replica to a shard whose servers all wait to stop. Without a spare, another shard has to
+/// give up a replica, because the data would otherwise be lost with those servers.
+pub(super) fn rescue<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
+    let is_ending = |shard: &&Shard<'o>| {
+        shard.primary.is_retained && shard.nodes().all(|node| node.is_stopping)
+    };
+    let Some(shard) = layout.shards.iter().find(is_ending) else { return Ok(()) };
+    let stays = |node: &Node<'o>| !node.is_stopping && !node.is_witness_only;
+    if let Some(node) = layout.free.iter().copied().find(|node| stays(node) && !node.is_starting) {
+        return attach(node, shard.primary);
+    }
+    // A replica that has just been removed is not free until it has saved its data.
+    if let Some(node) = seen.members().find(|node| stays(node) && layout.shard_of(*node).is_none())
+    {
+        return Err(Next::Wait(format!("Waiting for {node} to replace {}", shard.primary)));
+    }
+    let donors = layout.shards.iter().filter(|donor| stays(&donor.primary));
+    let replicas = donors.map(|donor| Vec::from_iter(donor.replicas.iter().copied().filter(stays)));
+    let Some(node) = replicas.max_by_key(Vec::len).and_then(|mut replicas| replicas.pop()) else {
+        let text = "is stopping with all copies of its shard, and no server can replace it";
+        return Err(Next::Problem(format!("{} {text}. Add a server", shard.primary)));
+    };
+    let text = format!(
+        "Taking the replica {node} from its shard, because all copies of the shard of {} are \
+         stopping",
+        shard.primary
+    );
+    step(node, Order::Release, text)
+}
+
 fn add_replica<'o>(layout: &Layout<'o>, copies: impl Fn(&Shard<'o>) -> usize) -> Planned {
     let is_short = |shard: &&Shard<'o>| {
         shard.stage != Stage::Draining && copies(shard) <= layout.shape.replicas

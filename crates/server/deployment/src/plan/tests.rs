@@ -2,6 +2,7 @@
 
 use super::{Next, next, ready};
 use crate::declaration::{Declaration, Shape};
+use crate::departure::Need;
 use crate::manager::history::History;
 use crate::observation::{Absent, Node, Observation};
 use crate::order::Order;
@@ -455,4 +456,42 @@ fn a_server_of_a_separate_recovery_is_named_as_such() {
         World::formed(3, 1, 2).with_all(|report| report.former_ids = vec![DeploymentId(9)]);
     let split = recovered.with(2, |report| report.deployment = Some(DeploymentId(3)));
     split.expect("problem: h2:1 has been recovered separately");
+}
+
+impl World {
+    fn stopping(self, indexes: &[usize], is_retained: bool) -> Self {
+        indexes.iter().fold(self, |world, index| {
+            world.with(*index, |own| (own.is_stopping, own.is_retained) = (true, is_retained))
+        })
+    }
+
+    fn need(&self, index: usize) -> Option<Need> {
+        Need::of(&self.reports[index], self.reports.iter())
+    }
+}
+
+#[test]
+fn a_stopping_node_stays_while_it_is_needed_as_a_copy_or_a_witness() {
+    let stopping = |indexes: &[usize]| World::formed(8, 4, 1).stopping(indexes, false);
+    assert_eq!([stopping(&[6]).need(6), stopping(&[7]).need(7)], [None; 2]);
+    assert_eq!([stopping(&[6, 7]).need(6), stopping(&[6, 7]).need(7)], [Some(Need::Copy); 2]);
+    let syncing = stopping(&[6]).with(7, |replica| replica.is_in_sync = false);
+    assert_eq!(syncing.need(6), Some(Need::Copy));
+    assert_eq!(stopping(&[0, 2]).need(2), None);
+    assert_eq!(stopping(&[0, 2, 4]).need(2), Some(Need::Witness));
+    assert_eq!(stopping(&[0, 2, 4, 6]).need(6), None);
+    assert_eq!(stopping(&[0, 1, 2, 3, 4, 5, 6, 7]).need(0), None);
+    REMOVED.set(Some(Rule::StayWhileNeeded));
+    assert_eq!(stopping(&[6, 7]).need(6), None);
+}
+
+#[test]
+fn the_manager_replaces_the_nodes_that_wait_to_stop() {
+    let ending = |count| World::formed(count, 4, 1).stopping(&[6, 7], true);
+    ending(9).expect("step: Making h8:1 a replica of h6:1");
+    ending(8).expect("step: Taking the replica h5:1 from its shard");
+    ending(9).with(8, |spare| spare.is_busy = true).expect("wait: Waiting for h8:1 to replace");
+    World::formed(8, 4, 1).stopping(&[6, 7], false).expect("nothing");
+    let witnesses = World::formed(8, 4, 1).stopping(&[0, 2, 4], true);
+    witnesses.expect("step: Making h1:1, h3:1, h5:1, h6:1, h7:1 the witnesses");
 }

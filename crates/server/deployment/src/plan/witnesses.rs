@@ -79,14 +79,19 @@ pub(super) fn choose<'o>(
 }
 
 fn best<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Vec<Node<'o>> {
-    choose(seen.members().filter(|node| node.entry.is_some()), layout, current(seen))
+    let candidates = seen.members().filter(|node| node.entry.is_some() && !node.is_stopping);
+    choose(candidates, layout, current(seen))
 }
 
 /// Replaces witnesses that are gone, unless a peer has been missing for less than `patience`.
+/// A witness that waits to stop is replaced at once.
 pub(super) fn repair<'o>(seen: &Observation<'o>, layout: &Layout<'o>, patience: Span) -> Planned {
     let find = |witness| seen.members().find(|node| is_witness(*node, witness));
     let is_expected = seen.absent.iter().any(|absent| absent.duration < patience)
         || patience > Span(0) && seen.nodes.iter().any(|node| node.witness.is_none());
+    if current(seen).iter().filter_map(find).any(|node| node.is_retained) {
+        return apply(seen, &best(seen, layout));
+    }
     match current(seen).iter().map(find).collect::<Option<Vec<_>>>() {
         // After a recovery, the primary is its only witness.
         Some(witnesses) if witnesses.len() == 1 => apply(seen, &best(seen, layout)),

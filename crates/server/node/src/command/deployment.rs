@@ -9,12 +9,13 @@ use authority::discard::{Proof, Release};
 use authority::mode::ModeChange;
 use cluster::NodeId;
 use cluster::message::FailoverCause;
-use deployment::{Announcement, HOLD_POPS, ORDER_LIFETIME, Order};
+use deployment::{Announcement, ORDER_LIFETIME, Order};
 use lossless::{Address, Membership, Motive};
 use machine::{Level, Out};
 use session::Session;
 use wire::command::{self, CommandId};
 use wire::number::parse_u64;
+use wire::proxied::HOLD_POPS;
 use wire::reply::Reply;
 
 const UNDECLARED: &str = "ERR This server has no deployment-name";

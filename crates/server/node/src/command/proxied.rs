@@ -9,7 +9,7 @@ use machine::ClientCertificate;
 use session::{Awaited, Session};
 use wire::command::CommandId;
 use wire::number::parse_u64;
-use wire::proxied::RouteReply;
+use wire::proxied::{HOLD_POPS, MAY_NOT_HOLD_POPS, RouteReply};
 use wire::reply::Reply;
 use wire::resumable;
 
@@ -34,7 +34,7 @@ impl Node {
             CommandId::DeploymentOrder => return self.deployment_order(words, session, cx),
             CommandId::DeploymentReplies => return self.reply_log_command(words, session, cx),
             CommandId::DeploymentProxied => self.mark_proxied(words, session, cx),
-            CommandId::DeploymentRoute => self.describe_route(session, cx),
+            CommandId::DeploymentRoute => self.describe_route(words, session, cx),
             CommandId::DeploymentLogin => self.log_in_for_proxy(words, session, cx),
             CommandId::DeploymentMerge => self.exchange_settings(words, session, cx),
             _ => self.settings_command(words, session, cx),
@@ -97,9 +97,11 @@ impl Node {
         Ok(format!("OK {}{} {cursors}", self.run_id, session.id))
     }
 
-    /// `DEPLOYMENT ROUTE`. Every user may send it, so that a proxy needs no privileges.
+    /// `DEPLOYMENT ROUTE [HOLD-POPS]`. Every user may ask for the route, so that a proxy needs no
+    /// privileges. A hold delays the pops of all keys, so it needs access to all keys.
     fn describe_route(
-        &self,
+        &mut self,
+        words: &[&[u8]],
         session: &Session,
         cx: &mut RequestContext<'_>,
     ) -> Result<(), &'static str> {
@@ -107,6 +109,16 @@ impl Node {
             return Err(session::admission::NOAUTH);
         } else if !self.config.is_declared() {
             return Err("ERR This server is in no deployment");
+        }
+        match words {
+            [] => {}
+            [option] if option.eq_ignore_ascii_case(HOLD_POPS.as_bytes()) => {
+                if !session.user().may_write_any_key() {
+                    return Err(MAY_NOT_HOLD_POPS);
+                }
+                self.hold_pops(cx.now.mono, cx.out);
+            }
+            _ => return Err(SYNTAX),
         }
         let (primary, term) = self.routed_primary(cx.now.mono).unzip();
         let parts = |address: &lossless::Address| (address.host().into(), address.port());

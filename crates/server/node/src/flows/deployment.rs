@@ -259,9 +259,10 @@ impl Node {
         let (own, cluster) = (self.own_report(now), self.cluster_nodes());
         let others = self.member_addresses(&cluster, now.mono);
         let is_isolated = self.is_isolated(now.mono);
-        let wants_pop_hold = self.shutdown.pop_hold().is_some();
+        let wants_pop_hold = self.shutdown.pop_hold_deadline().is_some();
         let is_urgent = self.changes.needs_reports()
             || self.verification.deadline().is_some()
+            || self.shutdown.departure().is_some()
             || wants_pop_hold;
         let settings = self.shared.get();
         let situation = Situation {
@@ -289,6 +290,7 @@ impl Node {
         } else {
             self.advance_replica_set(now, out);
         }
+        self.check_departure(&own, now, out);
         self.update_gates();
     }
 

@@ -18,7 +18,7 @@ impl Node {
         out: &mut Out,
     ) -> Option<Ticket> {
         // The final save of a shutdown continues.
-        if self.files.is_loading() || self.shutdown.is_saving() {
+        if self.files.is_loading() || self.shutdown.is_final() {
             return None;
         }
         if self.snapshot.is_save() {

@@ -74,7 +74,7 @@ impl Node {
     /// Deletes the dataset so that the new one does not need twice the memory, unless it is still
     /// in use or may be the only copy of what the primary has lost.
     fn flush_before_load(&mut self, offer: FullResync, now: Now, out: &mut Out) {
-        let in_use = self.scripting.paused().is_some() || self.shutdown.is_saving();
+        let in_use = self.scripting.paused().is_some() || self.shutdown.is_final();
         let Ok(proof) = self.resync_proof(offer, true) else { return };
         if in_use || self.role.is_copying() {
             return;
@@ -236,7 +236,7 @@ impl Node {
             // The script must finish on the old data. This is called again when it ends.
             return;
         }
-        if self.shutdown.is_saving() {
+        if self.shutdown.is_final() {
             // The final save of a shutdown needs the current data.
             return self.drop_link(now, out);
         }

@@ -52,7 +52,7 @@ impl Node {
             || self.lossless.is_reading()
             || self.is_superseded()
             || self.lossless.is_enrolled()
-                && (self.shutdown.is_saving() || self.recovery.is_closing())
+                && (self.shutdown.is_final() || self.recovery.is_closing())
     }
 
     /// Returns the applied and fsynced offsets, for REPLCONF ACK.

@@ -1,5 +1,6 @@
 //! Graceful shutdown on SHUTDOWN or a signal: waits for replicas, saves and exits.
 
+mod departure;
 mod failover;
 mod pop_hold;
 
@@ -60,7 +61,9 @@ impl Node {
         let mut exit = ShutdownOptions::from_words(words);
         exit.failover |= signal == Signal::Terminate && words == "default" && self.is_member();
         exit.now |= signal == Signal::Interrupt && self.shutdown.is_in_progress();
-        self.shut_down(exit, now, out);
+        if !self.begin_departure(exit, now) {
+            self.shut_down(exit, now, out);
+        }
     }
 
     /// Starts a graceful shutdown: waits up to `shutdown-timeout` for replicas, then saves if
@@ -91,10 +94,8 @@ impl Node {
         if exit.safe && !self.is_safe_to_exit(exit.force, out) {
             return self.refuse_shutdown(out);
         }
-        if !again
-            && !is_urgent
-            && (self.move_proxy_clients(exit, now, out) || self.request_pop_hold(exit, now.mono))
-        {
+        self.plan_pop_hold(is_urgent);
+        if !again && !is_urgent && self.move_proxy_clients(exit, now, out) {
             return ExitTiming::Later;
         }
         if let Some(timing) = self.await_initial_aof(exit, out) {
@@ -198,7 +199,7 @@ impl Node {
                 self.shut_down(exit, now, out);
             }
             return;
-        } else if self.shutdown.pop_hold().is_some() {
+        } else if self.shutdown.pop_hold_deadline().is_some() {
             return self.check_pop_hold(until, now, out);
         } else if self.shutdown.failing_over().is_some() {
             return self.check_takeover(until, now, out);
@@ -252,7 +253,8 @@ impl Node {
         }
         if !self.recovery.needs_closing() {
             self.exit(out);
-            return ExitTiming::Now;
+            let is_waiting = self.shutdown.pop_hold_deadline().is_some();
+            return if is_waiting { ExitTiming::Later } else { ExitTiming::Now };
         }
         self.pause.hold(hold::SHUTDOWN, true);
         // A dump that appeared after the record would look like the operator's.
@@ -332,7 +334,7 @@ impl Node {
 
     /// Ends the process.
     pub(crate) fn exit(&mut self, out: &mut Out) {
-        if self.files.aof_mut().defer_exit() {
+        if self.files.aof_mut().defer_exit() || self.awaits_pop_hold() {
             return;
         }
         self.files.aof_mut().finish(&self.config.aof, &self.stream, &mut self.file_ids, out);

@@ -5,7 +5,7 @@ use crate::poller::Poller;
 use connector::{Credentials, Target};
 use core::net::IpAddr;
 use machine::{Action, Event, Instant, Level, Out, Span, Token};
-use wire::proxied::RouteReply;
+use wire::proxied::{HOLD_POPS, RouteReply};
 use wire::value::Value;
 
 /// How often a name is resolved again.
@@ -81,6 +81,13 @@ impl Peers {
         if members != self.members {
             self.members = members;
             self.update_servers(out);
+        }
+    }
+
+    /// Makes each poll ask the primary to hold its blocking pops.
+    pub(super) fn request_pop_hold(&mut self, now: Instant, out: &mut Out) {
+        for server in &mut self.servers {
+            server.poller.set_request(&["DEPLOYMENT", "ROUTE", HOLD_POPS], now, out);
         }
     }
 

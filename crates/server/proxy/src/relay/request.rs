@@ -81,6 +81,8 @@ pub(crate) enum Recipient {
     Probe(u32, ProbeStep),
     /// The slot map refresh, which has asked this server.
     SlotMap(u32),
+    /// The shutdown, which has asked a primary to hold its blocking pops.
+    PopHold,
     /// The migration check of this frontend's pool.
     Migration(u16),
 }

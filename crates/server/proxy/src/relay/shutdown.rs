@@ -15,8 +15,10 @@ pub(crate) struct Shutdown {
     /// What a standalone proxy does first when it gets a signal.
     on_signal: Option<MoveClients>,
     maintenance: Option<Maintenance>,
-    /// A client has sent a blocking pop, so the shutdown begins with the [`DRAIN_TIME`].
+    /// A client may be a job worker, so the shutdown begins with the [`DRAIN_TIME`].
     has_workers: bool,
+    /// The primaries have yet to be asked to hold their blocking pops during that time.
+    needs_pop_hold: bool,
     has_begun: bool,
     /// When it closes the ports and the clients.
     drain_end: Option<Instant>,
@@ -35,6 +37,17 @@ impl Shutdown {
 
     pub(crate) fn set_move_on_signal(&mut self, request: Option<MoveClients>) {
         self.on_signal = request;
+    }
+
+    /// Workers may pop their jobs through other proxies, and record them through this one.
+    pub(crate) fn set_load_balanced(&mut self) {
+        (self.has_workers, self.needs_pop_hold) = (true, true);
+    }
+
+    /// Returns true once, when the pops have to be held.
+    #[inline]
+    pub(crate) fn take_pop_hold(&mut self) -> bool {
+        self.has_begun && std::mem::take(&mut self.needs_pop_hold)
     }
 
     pub(crate) fn moves_clients(&self) -> bool {

@@ -178,7 +178,7 @@ pub(super) static ROWS: [Command; 106] = [
         .about("7.2.4", "O(N)", "Describes this server to the deployment's manager.")
         .within(Id::Deployment)
         .tips(&["nondeterministic_output"]),
-    command(Id::DeploymentRoute, "route", 2, HANDSHAKE | NO_AUTH | SKIP_MONITOR, NONE)
+    command(Id::DeploymentRoute, "route", -2, HANDSHAKE | NO_AUTH | SKIP_MONITOR, NONE)
         .about("7.2.4", "O(N)", "Tells a standalone proxy the topology and the primary.")
         .within(Id::Deployment)
         .tips(&["nondeterministic_output"]),

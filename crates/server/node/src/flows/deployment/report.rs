@@ -45,6 +45,10 @@ impl Node {
             is_paused: config.deployment.is_paused,
             vote: self.manager.vote().map(String::from),
             is_busy: self.is_busy(),
+            is_stopping: self.shutdown.departure().is_some()
+                || self.shutdown.is_in_progress()
+                || self.recovery.is_closing(),
+            is_retained: self.shutdown.is_retained(),
             holds_pops: self.proxy_route.holds_pops(),
             has_data: self.data.has_data(),
             is_replica: self.role.is_replica(),

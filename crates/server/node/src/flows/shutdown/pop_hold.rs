@@ -1,12 +1,12 @@
 //! Keeps job workers from losing a job when a server closes the connections of its proxy port.
 //!
 //! Behind a load balancer, a worker may pop a job through one server and record it through another.
-//! So a stopping server first asks all members to hold their blocking pops, and gives the workers
-//! time to record the jobs that they have.
+//! So a server asks all members to hold their blocking pops, and gives the workers time to record
+//! the jobs that they have. It does that last, because a final save may take minutes.
 
 use crate::blocked::hold;
 use crate::node::Node;
-use crate::shutdown::ShutdownOptions;
+use crate::shutdown::PopHold;
 use connector::DRAIN_TIME;
 use machine::{Instant, Level, Now, Out, Span};
 use session::Session;
@@ -18,32 +18,36 @@ const HOLD_TIME: Span = Span(2 * DRAIN_TIME.0);
 
 /// The stopping server.
 impl Node {
-    /// Returns whether the shutdown waits. A primary without a successor ends all pops anyway.
-    pub(super) fn request_pop_hold(&mut self, exit: ShutdownOptions, now: Instant) -> bool {
-        let is_useful = self.is_member() && !self.may_be_replaced() && !exit.has_held_pops;
-        if !is_useful || !self.shutdown.await_pop_hold(exit, now + REPLY_TIMEOUT) {
-            return false;
-        }
-        // A former primary has to go on replicating meanwhile.
-        self.pause.hold(hold::SHUTDOWN, false);
-        self.manager.poll_now(now);
-        true
+    /// Decides whether the exit needs a hold. A primary without a successor ends all pops anyway.
+    pub(super) fn plan_pop_hold(&mut self, is_urgent: bool) {
+        let is_useful = !is_urgent && self.is_member() && !self.may_be_replaced();
+        self.shutdown.set_pop_hold(if is_useful { PopHold::Planned } else { PopHold::Unneeded });
     }
 
-    /// Continues the shutdown if no member has a worker, or the workers have had their time.
-    pub(super) fn check_pop_hold(&mut self, until: Instant, now: Now, out: &mut Out) {
-        let Some((exit, is_held)) = self.shutdown.pop_hold() else { return };
-        if now.mono < until && (is_held || !self.manager.is_surveyed()) {
-            return;
-        } else if !is_held && self.manager.reports().any(|(_, report)| report.holds_pops) {
-            return self.shutdown.on_pops_held(exit, now.mono + DRAIN_TIME);
+    /// Begins a planned hold. Returns whether the exit has to wait.
+    pub(super) fn awaits_pop_hold(&mut self) -> bool {
+        if self.shutdown.pop_hold() == PopHold::Planned {
+            self.shutdown.set_pop_hold(PopHold::Requested(self.turn_began + REPLY_TIMEOUT));
+            self.pause.hold(hold::SHUTDOWN, true);
+            self.manager.poll_now(self.turn_began);
         }
-        self.shutdown.abort();
-        self.shut_down(exit, now, out);
+        self.shutdown.pop_hold_deadline().is_some()
+    }
+
+    /// Exits if no member has a worker, or the workers have had their time.
+    pub(super) fn check_pop_hold(&mut self, until: Instant, now: Now, out: &mut Out) {
+        let is_granted = matches!(self.shutdown.pop_hold(), PopHold::Granted(_));
+        if now.mono < until && (is_granted || !self.manager.is_surveyed()) {
+            return;
+        } else if !is_granted && self.manager.reports().any(|(_, report)| report.holds_pops) {
+            return self.shutdown.set_pop_hold(PopHold::Granted(now.mono + DRAIN_TIME));
+        }
+        self.shutdown.set_pop_hold(PopHold::Unneeded);
+        if self.recovery.is_closing() { self.exit_if_recorded(now, out) } else { self.exit(out) }
     }
 }
 
-/// The other members.
+/// The servers that a stopping server or standalone proxy asks.
 impl Node {
     /// Holds the blocking pops for a moment, if this server has a worker.
     pub(crate) fn hold_pops(&mut self, now: Instant, out: &mut Out) {
@@ -54,7 +58,7 @@ impl Node {
             if !self.role.is_primary() || !self.sessions.iter().any(is_worker) {
                 return;
             }
-            let text = "Holding blocking pops while another server disconnects its proxy's clients";
+            let text = "Holding blocking pops while a stopping proxy disconnects its clients";
             out.log(Level::Notice, format_args!("{text}"));
             self.postpone_waiters();
         }

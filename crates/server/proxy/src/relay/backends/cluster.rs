@@ -167,6 +167,18 @@ impl Cluster {
         links.send(server, login, pending, &request, out);
     }
 
+    /// Asks each primary of a deployment to hold its blocking pops.
+    #[cold]
+    pub(crate) fn request_pop_hold(&mut self, links: &mut Links, now: Instant, out: &mut Out) {
+        let mut request = Vec::new();
+        encode(&["DEPLOYMENT", "ROUTE", wire::proxied::HOLD_POPS], &mut request);
+        let login = self.login(links.logins());
+        for &server in &self.servers {
+            let pending = PendingRequest::query(Recipient::PopHold, &request, now);
+            links.send(server, login, pending, &request, out);
+        }
+    }
+
     /// Handles a server's reply to CLUSTER SLOTS, which is empty if the connection was lost.
     #[cold]
     pub(crate) fn slots_received(

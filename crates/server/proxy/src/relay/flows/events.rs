@@ -64,6 +64,11 @@ impl Machine for Relay {
             Event::TurnEnd { .. } => {
                 self.advance_migrations(now, out);
                 self.advance_tracking(now.mono, out);
+                if self.shutdown.take_pop_hold()
+                    && let Some(cluster) = self.backends[0].cluster_mut()
+                {
+                    cluster.request_pop_hold(&mut self.links, now.mono, out);
+                }
                 self.links.flush(out);
                 self.shutdown.advance(
                     (&mut self.frontends, &mut self.clients),

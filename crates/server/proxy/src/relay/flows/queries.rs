@@ -7,7 +7,7 @@ use crate::relay::merge::{QUEUED, is_denial, is_error};
 use crate::relay::migrations::Step;
 
 use crate::relay::request::{Recipient, RequestId};
-use machine::{Now, Out};
+use machine::{Level, Now, Out};
 use wire::reply::{Protocol, Reply};
 
 impl Relay {
@@ -52,6 +52,11 @@ impl Relay {
                     cluster.slots_received(server, reply, &mut self.links, now.mono, out);
                 }
             }
+            Recipient::PopHold if is_error(reply) => {
+                let error = String::from_utf8_lossy(reply[1..].trim_ascii_end());
+                out.log(Level::Warning, format_args!("A primary answers: {error}"));
+            }
+            Recipient::PopHold => {}
             Recipient::Migration(front) => self.marker_reply(front, text, now.mono, out),
         }
     }
