@@ -33,6 +33,9 @@ BUNDLED: dict[str, tuple[str, str] | None] = {
 }
 # Crates that are published without their repository's licence file, and a crate that has it.
 SAME_REPOSITORY = {"mlua-sys": "mlua"}
+# Crates that are published without a licence file, and may be used under Apache-2.0. That text names
+# no author, so the copy in the crate thiserror serves for them.
+APACHE_CRATES = {"age", "age-core", "fluent-langneg", "intl_pluralrules", "io_tee"}
 
 
 class MissingLicense(Exception):
@@ -95,6 +98,8 @@ def crate_notices(crates: list[Crate]) -> str:
         texts = license_texts(crate.directory)
         if not texts and SAME_REPOSITORY.get(crate.name) in directories:
             texts = license_texts(directories[SAME_REPOSITORY[crate.name]])
+        if not texts and crate.name in APACHE_CRATES and "Apache-2.0" in crate.license:
+            texts = {"LICENSE-APACHE": license_texts(directories["thiserror"])["LICENSE-APACHE"]}
         title = f"{crate.name} {crate.version}"
         if all(len(text) < MIN_TEXT_LENGTH for text in texts.values()):
             raise MissingLicense(f"{title} has no licence text in {crate.directory}")

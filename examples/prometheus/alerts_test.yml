@@ -444,6 +444,25 @@ tests:
             exp_annotations:
               summary: "The snapshots of bad are failing"
               description: "Its log gives the cause."
+  - name: HoldfastBackupRehearsalFailing
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_backup_rehearsal_failures{job="holdfast", instance="bad"}', values: 0x5 1x10}
+      - {series: 'holdfast_backup_rehearsal_failures{job="holdfast", instance="good"}', values: 0x15}
+      - {series: 'holdfast_backup_rehearsal_age_seconds{job="holdfast", instance="good"}', values: 604800x15}
+      - {series: 'holdfast_backup_rehearsal_age_seconds{job="holdfast", instance="old"}', values: 700000x15}
+    alert_rule_test:
+      - alertname: HoldfastBackupRehearsalFailing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "The last rehearsal of the backup of bad has failed, or is over eight days old"
+              description: "Run 'holdfast backup rehearse' to see the cause."
+          - exp_labels: {job: holdfast, instance: old, severity: warning}
+            exp_annotations:
+              summary: "The last rehearsal of the backup of old has failed, or is over eight days old"
+              description: "Run 'holdfast backup rehearse' to see the cause."
   - name: HoldfastBackupGap
     interval: 1m
     input_series:

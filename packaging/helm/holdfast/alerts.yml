@@ -261,6 +261,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no snapshot of the last day"
           description: "Its log gives the cause."
+      # The second condition covers a rehearsal that is killed, or does not start.
+      - alert: HoldfastBackupRehearsalFailing
+        expr: holdfast_backup_rehearsal_failures > 0 or holdfast_backup_rehearsal_age_seconds > 8 * 86400
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last rehearsal of the backup of {{ $labels.instance }} has failed, or is over eight days old"
+          description: "Run 'holdfast backup rehearse' to see the cause."
       - alert: HoldfastMirrorBehind
         expr: last_over_time(holdfast_mirror_lag_seconds[2m]) > 60
         for: 2m

@@ -136,6 +136,15 @@ backup:
   volume: {}
   # Instead of tools.resources.
   resources: {}
+  # Public keys from age-keygen, which turn encryption on.
+  recipients: []
+  rehearsal:
+    # A cron schedule, such as "0 3 * * *", turns on rehearsals of a restore.
+    schedule: ""
+    # For encrypted backups: a Secret whose key `identity` has the secret keys.
+    existingSecret: ""
+    # It needs the memory for the data of all shards. The default has no limit.
+    resources: {}
 
 dashboard:
   enabled: false

@@ -4,6 +4,7 @@
 //! has a timeout. Functions that panic are for `#[test]`s; their `try_` variants return errors.
 
 mod background;
+pub mod bucket;
 mod certificates;
 pub mod client;
 pub mod cluster;

@@ -1,10 +1,14 @@
 //! `holdfast backup` with directories.
 
+mod bucket;
 mod clock;
 mod cluster;
+mod encryption;
 mod faults;
 mod location;
 mod preload;
+mod rehearsal;
+mod settings;
 mod target;
 
 use crate::support::backup::{at, backup, contents, follow, location, populate, restore};

@@ -2,7 +2,9 @@
 
 mod target;
 
-use crate::support::backup::{at, backup, contents, follow, location, populate, wait_for_archive};
+use crate::support::backup::{
+    at, backup, contents, follow, location, populate, restore, wait_for_archive,
+};
 use crate::support::sentinel::SentinelGroup;
 use std::fs;
 use std::process::Command;
@@ -113,4 +115,51 @@ fn a_bucket_holds_a_snapshot_of_several_parts_and_the_log_of_one_writer() {
         run("secret", &["restore", "--replace", "--yes", "s3://backups/log", &to]).assert_code(0);
         target.client().line("GET count") == count
     });
+}
+
+#[test]
+fn a_snapshot_is_opened_with_age_and_gunzip() {
+    let age = peers::conda_program("age", "1.3", "age").expect("age");
+    let (source, dir) = (Server::start(), TestDir::new());
+    let output = |command: &mut Command| {
+        Outcome::of(command.current_dir(dir.path(""))).assert_code(0).stdout
+    };
+    output(Command::new(age.with_file_name("age-keygen")).args(["-pq", "-o", "key"]));
+    let public = output(Command::new(age.with_file_name("age-keygen")).args(["-y", "key"]));
+    populate(source.port);
+    backup(&["create", "--recipient", public.trim(), &at(source.port), &location(&dir)], 0);
+    let (opened, target) = (TestDir::new(), Server::start());
+    let script = "\"$0\" --decrypt -i key \"$1\"/snapshots/*/shard-0.rdb.gz.age | gunzip > \"$2\"";
+    let dump = opened.data().join("dump.rdb");
+    output(Command::new("sh").args(["-c", script]).arg(&age).arg(location(&dir)).arg(dump));
+    assert_eq!(contents(Server::of(Program::Redis, opened, &[]).port), contents(source.port));
+    let identity = dir.path("key").display().to_string();
+    backup(&["restore", "--identity", &identity, &location(&dir), &at(target.port)], 0);
+}
+
+#[test]
+fn the_documented_users_work_on_redis_and_valkey() {
+    let page = fs::read_to_string(testkit::tree::root().join("docs/operate/backup.md"));
+    let page = page.expect("the page");
+    // The later lines are for Holdfast.
+    let lines = Vec::from_iter(page.lines().filter(|line| line.starts_with("ACL SETUSER")).take(2));
+    for program in [Program::Redis, Program::Redis88, Program::Valkey] {
+        let start = || Server::of(program, TestDir::new(), &["--repl-diskless-sync-delay", "0"]);
+        let (source, target, dir) = (start(), start(), TestDir::new());
+        populate(source.port);
+        for server in [&source, &target] {
+            lines.iter().for_each(|line| server.client().ok(line));
+        }
+        source.client().ok("ACL SETUSER app on >secret ~app:* +get (~other:* +set)");
+        let follower = follow(source.port, &dir, &["--user", "backup", "--pass", "PASSWORD"]);
+        assert!(!follower.log().contains("not saved"), "{}", follower.log());
+        target.client().ok("SET replaced 1");
+        restore(&dir, target.port, &["--user", "restore", "--pass", "PASSWORD"], 0);
+        assert_eq!(contents(target.port), contents(source.port));
+        backup(&["rehearse", &location(&dir)], 0);
+        for server in [&target, &Server::start()] {
+            restore(&dir, server.port, &["--users"], 0);
+            server.client().ok("AUTH app secret");
+        }
+    }
 }

@@ -13,6 +13,7 @@ use testkit::{holdfast, holdfast_command, peers, tree};
 const EVERYTHING: &str = "shards=3,tls.secret=certs,auth.users.app=~app:* +@read,\
     auth.previousPassword=old,dashboard.enabled=true,metrics.serviceMonitor=true,\
     metrics.alertRules=true,persistence.storageClass=fast,backup.location=s3://b,\
+    backup.recipients[0]=age1x,backup.rehearsal.schedule=@daily,backup.rehearsal.existingSecret=k,\
     backup.existingSecret=s3,commonLabels.team=shop,podLabels.tier=data,serviceAccount.create=true,\
     extraEnvVars[0].name=EXTRA,extraVolumes[0].name=extra,extraVolumeMounts[0].mountPath=/extra,\
     sidecars[0].name=sidecar,initContainers[0].name=setup,\

@@ -70,6 +70,11 @@ fn processes() -> [Monitored; 5] {
 /// A backup and a mirror of `source`, with their metrics ports.
 fn tools(source: &Server, standby: &Server, dir: &TestDir) -> [(Process, u16); 2] {
     let (source, standby) = (local(source.port), local(standby.port));
+    for words in [&["create", &source][..], &["rehearse", "--record"]] {
+        let mut command = Command::new(holdfast());
+        command.arg("backup").args(words).arg("backups").current_dir(dir.data());
+        testkit::Outcome::of(&mut command).assert_code(0);
+    }
     [&["backup", "create", "--follow", &source, "backups"][..], &["mirror", &source, &standby]].map(
         |words| {
             let (mut command, port) = (Command::new(holdfast()), ports::reserve());

@@ -1,6 +1,7 @@
 //! Blocking access to a directory or an S3 bucket, for the tools that back up and mirror.
 //! A file becomes visible only once it is complete.
 
+mod prefetch;
 mod spill;
 
 pub use spill::SpillBuffer;
@@ -10,10 +11,11 @@ use futures_util::{StreamExt, TryStreamExt, stream::BoxStream};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
+use object_store::{BackoffConfig, PutMode, RetryConfig};
 use object_store::{ClientConfigKey, MultipartUpload, ObjectStore, ObjectStoreExt};
-use object_store::{PutMode, RetryConfig};
 use std::io::{self, Cursor, Read, Write};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
@@ -21,6 +23,10 @@ use tokio::runtime::{Builder, Runtime};
 const PART: usize = 16 << 20;
 /// For how long a request is repeated while the store fails or throttles it.
 const RETRY_TIME: Duration = Duration::from_secs(60);
+/// The longest pause between two of those attempts.
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
+/// The file with which [`Storage::honours_conditional_writes`] tests the store.
+const PROBE: &str = "checks/conditional-write";
 
 /// Why a location cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -36,6 +42,10 @@ pub enum OpenError {
 /// A directory, or a prefix in a bucket. File names are relative to it, and may contain `/`.
 pub struct Storage {
     store: Box<dyn ObjectStore>,
+    /// The same bucket with few retries. It is used until it has answered, so that a wrong endpoint
+    /// is reported quickly.
+    untried: Option<Box<dyn ObjectStore>>,
+    has_answered: AtomicBool,
     prefix: Path,
     /// `None` for a bucket.
     root: Option<PathBuf>,
@@ -60,10 +70,10 @@ fn failure(error: object_store::Error) -> io::Error {
 }
 
 /// A bucket, with the settings of the `AWS_*` environment variables.
-fn bucket(name: &str) -> io::Result<Box<dyn ObjectStore>> {
-    let retry = RetryConfig { retry_timeout: RETRY_TIME, ..RetryConfig::default() };
+fn bucket(name: &str, retry: RetryConfig) -> io::Result<Box<dyn ObjectStore>> {
     let builder = AmazonS3Builder::from_env().with_bucket_name(name).with_retry(retry);
-    let endpoint = builder.get_config_value(&AmazonS3ConfigKey::Endpoint);
+    let endpoints = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
+    let endpoint = endpoints.iter().find_map(|key| builder.get_config_value(key));
     let is_plaintext = endpoint.is_some_and(|url| url.starts_with("http://"));
     let settings = [
         (ClientConfigKey::AllowHttp, is_plaintext.to_string()),
@@ -84,10 +94,16 @@ impl Storage {
     /// See [`OpenError`]. A bucket is not contacted yet.
     pub fn open(location: &str, create: bool) -> Result<Self, OpenError> {
         let failed = |error| OpenError::Failed(location.into(), error);
+        let mut untried = None;
         let (store, prefix): (Box<dyn ObjectStore>, _) = match location.split_once("://") {
             Some(("s3", rest)) if !rest.is_empty() && !rest.starts_with('/') => {
                 let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-                (bucket(name).map_err(failed)?, Path::from(prefix))
+                let few = RetryConfig { retry_timeout: RETRY_TIME, ..RetryConfig::default() };
+                let backoff =
+                    BackoffConfig { max_backoff: MAX_BACKOFF, ..BackoffConfig::default() };
+                let many = RetryConfig { max_retries: usize::MAX, backoff, ..few };
+                untried = Some(bucket(name, few).map_err(failed)?);
+                (bucket(name, many).map_err(failed)?, Path::from(prefix))
             }
             Some(_) => return Err(OpenError::Unsupported(location.into())),
             None => {
@@ -102,7 +118,11 @@ impl Storage {
         };
         let runtime = Builder::new_current_thread().enable_all().build().map_err(failed)?;
         let root = (!location.contains("://")).then(|| PathBuf::from(location));
-        Ok(Storage { store, prefix, root, runtime })
+        Ok(Storage { store, untried, has_answered: AtomicBool::new(false), prefix, root, runtime })
+    }
+
+    fn store(&self) -> &dyn ObjectStore {
+        self.untried.as_deref().filter(|_| !self.has_answered.load(Relaxed)).unwrap_or(&self.store)
     }
 
     fn path(&self, name: &str) -> Path {
@@ -110,7 +130,9 @@ impl Storage {
     }
 
     fn run<T>(&self, work: impl Future<Output = object_store::Result<T>>) -> io::Result<T> {
-        self.runtime.block_on(work).map_err(failure)
+        let result = self.runtime.block_on(work).map_err(failure);
+        self.has_answered.fetch_or(result.is_ok(), Relaxed);
+        result
     }
 
     /// The names of the files and subdirectories in a directory, in ascending order.
@@ -139,9 +161,10 @@ impl Storage {
     fn list_objects(&self, directory: &str, after: &str) -> io::Result<Vec<String>> {
         let prefix = self.path(directory);
         let objects = if after.is_empty() {
-            self.store.list(Some(&prefix))
+            self.store().list(Some(&prefix))
         } else {
-            self.store.list_with_offset(Some(&prefix), &self.path(&format!("{directory}/{after}")))
+            self.store()
+                .list_with_offset(Some(&prefix), &self.path(&format!("{directory}/{after}")))
         };
         let names = objects.try_filter_map(|object| {
             let first = object.location.prefix_match(&prefix).and_then(|mut parts| parts.next());
@@ -155,7 +178,7 @@ impl Storage {
     /// # Errors
     /// The store has failed.
     pub fn put(&self, name: &str, bytes: Vec<u8>) -> io::Result<()> {
-        self.run(self.store.put(&self.path(name), bytes.into())).map(drop)
+        self.run(self.store().put(&self.path(name), bytes.into())).map(drop)
     }
 
     /// The same, but of several writers of one name, only one succeeds.
@@ -164,7 +187,7 @@ impl Storage {
     /// The store has failed, or the file exists with other content.
     pub fn create(&self, name: &str, bytes: impl AsRef<[u8]> + Send + 'static) -> io::Result<()> {
         let (path, bytes) = (self.path(name), Bytes::from_owner(bytes));
-        match self.run(self.store.put_opts(&path, bytes.clone().into(), PutMode::Create.into())) {
+        match self.run(self.store().put_opts(&path, bytes.clone().into(), PutMode::Create.into())) {
             // A request that was repeated may have succeeded the first time.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 let mut found = SpillBuffer::default();
@@ -175,12 +198,29 @@ impl Storage {
         }
     }
 
+    /// Whether [`Storage::create`] can rely on the store. Some ignore `If-None-Match`.
+    ///
+    /// # Errors
+    /// The store has failed.
+    pub fn honours_conditional_writes(&self) -> io::Result<bool> {
+        if self.root.is_some() {
+            return Ok(true);
+        }
+        for content in ["first", "second"] {
+            match self.create(PROBE, content) {
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(true),
+                result => result?,
+            }
+        }
+        Ok(false)
+    }
+
     /// Opens a file.
     ///
     /// # Errors
     /// It is missing, or the store has failed.
     pub fn read(&self, name: &str) -> io::Result<Download<'_>> {
-        let chunks = self.run(self.store.get(&self.path(name)))?.into_stream();
+        let chunks = self.run(self.store().get(&self.path(name)))?.into_stream();
         let chunks = chunks.map_ok(|chunk| chunk.to_vec()).boxed();
         Ok(Download { storage: self, chunks, chunk: Cursor::default() })
     }
@@ -190,7 +230,7 @@ impl Storage {
     /// # Errors
     /// The store has failed.
     pub fn write(&self, name: &str) -> io::Result<Upload<'_>> {
-        let upload = self.run(self.store.put_multipart(&self.path(name)))?;
+        let upload = self.run(self.store().put_multipart(&self.path(name)))?;
         Ok(Upload { storage: self, upload, part: Vec::new(), is_finished: false })
     }
 
@@ -200,7 +240,7 @@ impl Storage {
     /// The store has failed.
     pub fn delete(&self, names: &[String]) -> io::Result<()> {
         let paths: Vec<_> = names.iter().map(|name| Ok(self.path(name))).collect();
-        let mut results = self.store.delete_stream(futures_util::stream::iter(paths).boxed());
+        let mut results = self.store().delete_stream(futures_util::stream::iter(paths).boxed());
         self.run(async {
             while let Some(result) = results.next().await {
                 match result {

@@ -36,14 +36,17 @@ impl Digest {
     }
 
     fn chain_value(&mut self, entry: EntryRef<'_>) {
-        let view = entry.view();
+        self.chain_view(entry.view(), entry.expires().is_some());
+    }
+
+    fn chain_view(&mut self, view: View<'_>, expires: bool) {
         self.chain(&(view.kind() as u32).to_be_bytes());
         match view {
             View::Int(_) | View::Bytes(_) | View::Big(_) => self.chain(&view.to_vec()),
             View::Packed(packing, bytes) => self.add_packed(packing, bytes),
             View::Large(large) => self.add_large(large),
         }
-        if entry.expires().is_some() {
+        if expires {
             self.join(EXPIRES);
         }
     }
@@ -111,6 +114,13 @@ impl Digest {
     pub fn of_value(entry: EntryRef<'_>) -> Digest {
         let mut digest = Digest::default();
         digest.chain_value(entry);
+        digest
+    }
+
+    /// The same for a value that is in no keyspace. `expires`: its key has a TTL.
+    pub fn of_view(view: View<'_>, expires: bool) -> Digest {
+        let mut digest = Digest::default();
+        digest.chain_view(view, expires);
         digest
     }
 

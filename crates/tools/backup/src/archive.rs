@@ -2,12 +2,15 @@
 //!
 //! A file whose name this module would not have written is neither read nor deleted.
 
+use super::encryption::Keys;
 use super::manifest::Manifest;
-use super::segment::{Body, Header, Segment};
+use super::segment::{Header, Segment, StoredSegment};
 use super::{Error, Result, clock};
 use chrono::{DateTime, NaiveDateTime};
-use object_storage::{Download, Storage, Upload};
+use object_storage::{Download, SpillBuffer, Storage, Upload};
 use std::io::{self, Read};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
 use transfer::discard::Proof;
 
 const MANIFESTS: &str = "manifests";
@@ -19,6 +22,10 @@ const MIRROR: &str = "mirror";
 const MARKER: &str = "marker";
 /// The file in that directory which says that the target has had a copy from this location.
 const COPIED: &str = "copied";
+/// The name of a backup's users and directives.
+const SETTINGS: &str = "settings.resp";
+/// Ends the name of a backup's file if it is encrypted.
+const ENCRYPTED: &str = ".age";
 /// The beginning of a backup's ID.
 const ID_TIME: &str = "%Y%m%dT%H%M%S%.3fZ";
 /// A shard with 8,192 ranges of slots takes 0.6 MB.
@@ -27,6 +34,7 @@ const MAX_MANIFEST_BYTES: u64 = 16 << 20;
 pub(super) struct Archive {
     location: String,
     storage: Storage,
+    pub(super) keys: Keys,
 }
 
 /// The last intact segment up to some number.
@@ -74,15 +82,15 @@ fn manifest_file(id: &str) -> String {
     format!("{MANIFESTS}/{id}.json")
 }
 
-pub(super) fn snapshot_file(id: &str, shard: usize) -> String {
-    format!("{SNAPSHOTS}/{id}/shard-{shard}.rdb.gz")
+fn snapshot_name(shard: usize) -> String {
+    format!("shard-{shard}.rdb.gz")
 }
 
 /// Files.
 impl Archive {
-    pub(super) fn open(location: &str, create: bool) -> Result<Self> {
+    pub(super) fn open(location: &str, create: bool, keys: Keys) -> Result<Self> {
         let storage = Storage::open(location, create)?;
-        Ok(Archive { location: location.trim_end_matches('/').into(), storage })
+        Ok(Archive { location: location.trim_end_matches('/').into(), storage, keys })
     }
 
     pub(super) fn error(&self, file: &str, error: io::Error) -> Error {
@@ -93,12 +101,19 @@ impl Archive {
         self.storage.read(file).map_err(|error| self.error(file, error))
     }
 
+    /// Reads a file that is not larger than a manifest.
+    pub(super) fn read_small(&self, file: &str) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        let read = self.read(file)?.take(MAX_MANIFEST_BYTES).read_to_end(&mut bytes);
+        read.map(|_| bytes).map_err(|error| self.error(file, error))
+    }
+
     pub(super) fn write(&self, file: &str) -> Result<Upload<'_>> {
         self.storage.write(file).map_err(|error| self.error(file, error))
     }
 
-    fn put(&self, file: &str, text: String) -> Result<()> {
-        self.storage.put(file, text.into()).map_err(|error| self.error(file, error))
+    pub(super) fn put(&self, file: &str, bytes: impl Into<Vec<u8>>) -> Result<()> {
+        self.storage.put(file, bytes.into()).map_err(|error| self.error(file, error))
     }
 
     fn list(&self, directory: &str) -> Result<Vec<String>> {
@@ -138,10 +153,8 @@ impl Archive {
     }
 
     pub(super) fn manifest(&self, id: &str) -> Result<Manifest> {
-        let (file, mut bytes) = (manifest_file(id), Vec::new());
-        let read = self.read(&file)?.take(MAX_MANIFEST_BYTES).read_to_end(&mut bytes);
-        let manifest = read.and_then(|_| Ok(Manifest::parse(&bytes)?));
-        manifest.map_err(|error| self.error(&file, error))
+        let file = manifest_file(id);
+        Manifest::parse(&self.read_small(&file)?).map_err(|error| self.error(&file, error.into()))
     }
 
     /// `None` if the manifest is damaged, has a newer format, or has been deleted meanwhile.
@@ -176,12 +189,31 @@ impl Archive {
         Ok(self.list(SNAPSHOTS)?.into_iter().filter(|id| time_of(id).is_some()).collect())
     }
 
+    /// The name of a new file of a backup.
+    fn new_file(&self, id: &str, name: &str) -> String {
+        let suffix = if self.keys.recipients().is_empty() { "" } else { ENCRYPTED };
+        format!("{SNAPSHOTS}/{id}/{name}{suffix}")
+    }
+
+    pub(super) fn snapshot_file(&self, id: &str, shard: usize) -> String {
+        self.new_file(id, &snapshot_name(shard))
+    }
+
+    pub(super) fn settings_file(&self, id: &str) -> String {
+        self.new_file(id, SETTINGS)
+    }
+
+    /// The files of a backup, except its manifest.
     fn snapshot_files(&self, id: &str) -> Result<Vec<String>> {
-        let own_file = |name: &String| {
-            let shard = name.strip_prefix("shard-")?.strip_suffix(".rdb.gz")?.parse().ok()?;
-            Some(snapshot_file(id, shard)).filter(|file| file.ends_with(name))
+        let is_own = |name: &&String| {
+            let name = name.strip_suffix(ENCRYPTED).unwrap_or(name);
+            let shard = name.strip_prefix("shard-").and_then(|rest| rest.split('.').next());
+            let shard = shard.and_then(|number| number.parse().ok());
+            name == SETTINGS || shard.is_some_and(|shard| snapshot_name(shard) == name)
         };
-        Ok(self.list(&format!("{SNAPSHOTS}/{id}"))?.iter().filter_map(own_file).collect())
+        let directory = format!("{SNAPSHOTS}/{id}");
+        let names = self.list(&directory)?;
+        Ok(names.iter().filter(is_own).map(|name| format!("{directory}/{name}")).collect())
     }
 
     pub(super) fn has_snapshots(&self, id: &str, manifest: &Manifest) -> Result<bool> {
@@ -207,9 +239,36 @@ impl Archive {
         }
     }
 
-    pub(super) fn segment(&self, number: u64) -> Result<Segment> {
+    pub(super) fn stored_segment(&self, number: u64) -> Result<StoredSegment> {
         let file = LOG.file(number);
-        Segment::read(self.read(&file)?, number).map_err(|error| self.error(&file, error))
+        StoredSegment::read(self.read(&file)?, number).map_err(|error| self.error(&file, error))
+    }
+
+    pub(super) fn decrypt(&self, segment: StoredSegment) -> Result<Segment> {
+        let number = segment.header().number;
+        segment.decrypt(&self.keys).map_err(|error| self.error(&LOG.file(number), error))
+    }
+
+    pub(super) fn segment(&self, number: u64) -> Result<Segment> {
+        self.decrypt(self.stored_segment(number)?)
+    }
+
+    /// Passes these segments to `take` in order, for as long as it returns true.
+    pub(super) fn read_segments(
+        &self,
+        numbers: RangeInclusive<u64>,
+        mut take: impl FnMut(StoredSegment) -> Result<bool>,
+    ) -> Result<()> {
+        std::thread::scope(|scope| {
+            let names = numbers.clone().map(|number| LOG.file(number));
+            for (number, file) in numbers.zip(self.storage.read_ahead(scope, names)) {
+                let segment = file.and_then(|file| StoredSegment::read(file, number));
+                if !take(segment.map_err(|error| self.error(&LOG.file(number), error))?)? {
+                    break;
+                }
+            }
+            Ok(())
+        })
     }
 
     /// The last intact segment from `first` to `number`.
@@ -217,14 +276,16 @@ impl Archive {
         if number < first {
             return Ok(None);
         }
-        let damage = match self.segment(number) {
-            Ok(segment) => return Ok(Some(Tail { header: segment.header, damage: None })),
+        let damage = match self.stored_segment(number) {
+            Ok(segment) => {
+                return Ok(Some(Tail { header: segment.header().clone(), damage: None }));
+            }
             Err(error) if error.is_lost_file() => Some(error),
             Err(error) => return Err(error),
         };
         for earlier in self.segments(first)?.into_iter().rev().filter(|other| *other < number) {
-            match self.segment(earlier) {
-                Ok(segment) => return Ok(Some(Tail { header: segment.header, damage })),
+            match self.stored_segment(earlier) {
+                Ok(segment) => return Ok(Some(Tail { header: segment.header().clone(), damage })),
                 Err(error) if error.is_lost_file() => {}
                 Err(error) => return Err(error),
             }
@@ -237,21 +298,30 @@ impl Archive {
         Ok(self.last_segment()? == number.checked_sub(1) || self.tail(number, number)?.is_some())
     }
 
-    pub(super) fn add_segment(
-        &self,
-        header: &Header,
-        body: &Body,
-        events: &[(u64, String)],
-    ) -> Result<()> {
-        if !events.is_empty() {
+    /// Stores an encoded segment. That can be repeated after an error.
+    pub(super) fn add_segment(&self, header: &Header, bytes: Arc<SpillBuffer>) -> Result<()> {
+        /// Lets the store share the bytes.
+        struct Shared(Arc<SpillBuffer>);
+        impl AsRef<[u8]> for Shared {
+            fn as_ref(&self) -> &[u8] {
+                &self.0
+            }
+        }
+        if !header.events.is_empty() {
             // First, so that no segment with events lacks this file.
-            self.put(&EVENTS.file(header.number), serde_json::json!(events).to_string())?;
+            self.put(&EVENTS.file(header.number), serde_json::json!(header.events).to_string())?;
         }
         let file = LOG.file(header.number);
-        match body.encode(header).and_then(|bytes| self.storage.create(&file, bytes)) {
+        match self.storage.create(&file, Shared(bytes)) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Err(self.other_writer()),
             written => written.map_err(|error| self.error(&file, error)),
         }
+    }
+
+    /// Whether the store would keep a second writer from replacing segments.
+    pub(super) fn excludes_other_writers(&self) -> Result<bool> {
+        let result = self.storage.honours_conditional_writes();
+        result.map_err(|error| Error::File(self.location.clone(), error))
     }
 
     pub(super) fn other_writer(&self) -> Error {

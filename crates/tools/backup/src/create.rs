@@ -1,17 +1,24 @@
 //! `holdfast backup create`.
 
-use super::archive::{self, Archive, Tail};
+use super::archive::{Archive, Tail};
 use super::manifest::{LogState, Manifest};
 use super::primaries::{Primaries, Seed};
 use super::progress::Progress;
 use super::snapshot::{self, Locator};
-use super::{Error, Result};
+use super::{Error, Result, settings};
 use client::table::plural;
 use survey::units;
 use transfer::discard::Proof;
 
 /// How often the snapshots are taken while slots keep changing their owners.
 const ATTEMPTS: usize = 3;
+
+/// What a backup has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    Data,
+    DataAndSettings,
+}
 
 pub(super) fn run(seed: &Seed, archive: &Archive) -> Result<()> {
     // A restore finds out from this whether a log that is being written has passed the backup.
@@ -25,7 +32,9 @@ pub(super) fn run(seed: &Seed, archive: &Archive) -> Result<()> {
         Ok(true)
     };
     for _ in 0..ATTEMPTS {
-        if let Some((_, manifest)) = attempt(seed, archive, None, note_log)? {
+        if let Some((_, manifest)) =
+            attempt((seed, Scope::DataAndSettings), archive, None, note_log)?
+        {
             println!("{}", summary(&manifest));
             return Ok(());
         }
@@ -40,7 +49,8 @@ pub(super) fn summary(manifest: &Manifest) -> String {
     let keys = plural(manifest.keys(), "key");
     let shards = plural(manifest.shards.len() as u64, "shard");
     let (size, time) = (units::size(manifest.bytes()), units::date(manifest.time()));
-    let saved = format!("Saved {keys} of {shards}: {size}, as of {time}.");
+    let mut saved = format!("Saved {keys} of {shards}: {size}, as of {time}.");
+    saved.extend(manifest.settings.as_ref().and_then(settings::omission));
     let origins = manifest.shards.iter().filter_map(|shard| shard.origin.as_ref());
     match origins.map(|origin| origin.foreign_keys).sum() {
         0 => saved,
@@ -65,10 +75,24 @@ pub(super) fn check_source(archive: &Archive, name: &str) -> Result<()> {
     }
 }
 
+/// A forgotten option must not put readable data into an encrypted location.
+pub(super) fn check_encryption(archive: &Archive) -> Result<()> {
+    if !archive.keys.recipients().is_empty() {
+        return Ok(());
+    }
+    match archive.newest_manifest(|_| true)? {
+        Some(newest) if !newest.recipients().is_empty() => Err(Error::Refused(format!(
+            "this location has encrypted backups. Add --recipient {}, or choose another location",
+            newest.recipients()[0].escape_debug()
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// Returns the new backup and its ID, unless a key may have moved from one snapshot's shard to
 /// another's, or `confirm` rejects it.
 pub(super) fn attempt(
-    seed: &Seed,
+    (seed, scope): (&Seed, Scope),
     archive: &Archive,
     locator: Option<Locator<'_>>,
     confirm: impl FnOnce(&mut Manifest) -> Result<bool>,
@@ -78,6 +102,10 @@ pub(super) fn attempt(
     let id = archive.new_id()?;
     let confirmed = save(seed, &primaries, (archive, &id), locator).and_then(|manifest| {
         let Some(mut manifest) = manifest else { return Ok(None) };
+        if scope == Scope::DataAndSettings {
+            let source = (&primaries.all[0], &seed.access.servers);
+            manifest.settings = Some(settings::save(source, archive, &id)?);
+        }
         Ok(confirm(&mut manifest)?.then_some(manifest))
     });
     match &confirmed {
@@ -104,11 +132,12 @@ fn save(
     let jobs: Vec<_> = primaries.all.iter().enumerate().collect();
     let progress = Progress::new("Saving", primaries.keys());
     let shards = progress.each(&jobs, |&(index, primary)| {
-        let file = archive::snapshot_file(id, index);
+        let file = archive.snapshot_file(id, index);
         snapshot::save((primary, &seed.access.servers), (archive, &file), locator, &progress)
     })?;
     let Some(shards) = shards.into_iter().collect() else { return Ok(None) };
-    let manifest = Manifest { source: primaries.name.clone(), generation: None, log: None, shards };
+    let source = primaries.name.clone();
+    let manifest = Manifest { source, generation: None, log: None, shards, settings: None };
     let has_moved = primaries.is_cluster && !primaries.is_unchanged(&seed.primaries()?);
     Ok((manifest.has_all_slots() && !has_moved).then_some(manifest))
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! primary ─► feed ─┐
-//! primary ─► feed ─┴► merge ─► writer ─► log segments
+//! primary ─► feed ─┴► merge ─► writer ─► uploader ─► log segments
 //! ```
 //!
 //! A snapshot is taken over other connections, and tied to a position in the log.
@@ -10,6 +10,7 @@
 mod feed;
 mod merge;
 mod shards;
+mod uploader;
 mod writer;
 
 use super::archive::Archive;
@@ -25,6 +26,7 @@ use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use survey::units;
+use uploader::Uploader;
 use writer::Writer;
 
 pub(super) use clock::now;
@@ -130,7 +132,8 @@ impl Follower {
         });
         let shared = Arc::clone(&follower);
         std::thread::spawn(move || {
-            let Err(error) = Writer::new(&shared, receiver, last).run();
+            let uploader = Uploader::spawn(Arc::clone(&shared));
+            let Err(error) = Writer::new(&shared, receiver, uploader, last).run();
             *shared.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
         });
         Ok(follower)
@@ -165,7 +168,7 @@ impl Follower {
     }
 
     /// Makes a backup that the log continues, and returns it with its ID.
-    pub(super) fn snapshot(&self) -> Result<(String, Manifest)> {
+    pub(super) fn snapshot(&self, scope: create::Scope) -> Result<(String, Manifest)> {
         let is_ready = |state: &State| state.generation > 0 && state.lag() < MAX_LAG_FOR_SNAPSHOT;
         let State { generation, gaps, .. } = self.wait_until(is_ready)?;
         let confirm = |manifest: &mut Manifest| {
@@ -178,7 +181,8 @@ impl Follower {
             manifest.log = Some(LogState { id: self.log, end: state.end, uptime: self.uptime() });
             Ok((state.generation, state.gaps) == (generation, gaps))
         };
-        create::attempt(&self.seed, &self.archive, Some(&|cursor| self.locate(cursor)), confirm)?
+        let locate = |cursor| self.locate(cursor);
+        create::attempt((&self.seed, scope), &self.archive, Some(&locate), confirm)?
             .ok_or_else(|| Error::Refused("slots have moved or a shard has failed over".into()))
     }
 

@@ -6,6 +6,7 @@ mod archive;
 mod clock;
 mod command;
 mod create;
+mod encryption;
 mod follow;
 mod list;
 mod manifest;
@@ -19,10 +20,12 @@ mod restore;
 mod retention;
 mod schedule;
 mod segment;
+mod settings;
 mod snapshot;
 mod timeline;
 
 use archive::Archive;
+use encryption::{Identities, Keys, Recipients};
 use primaries::Seed;
 use std::io;
 use survey::Target;
@@ -45,6 +48,8 @@ enum Action {
         location: Location,
         #[command(flatten)]
         schedule: schedule::Options,
+        #[command(flatten)]
+        recipients: Recipients,
     },
     /// Show the times that a location can restore
     List {
@@ -58,9 +63,19 @@ enum Action {
         json: bool,
     },
     /// Read and check every backup in a location
-    Verify(Location),
+    Verify {
+        #[command(flatten)]
+        location: Location,
+        #[command(flatten)]
+        identities: Identities,
+    },
     /// Restore a backup into a running deployment
     Restore(restore::Options),
+    /// Restore into a temporary server, and compare the result with the source's snapshots
+    Rehearse(restore::rehearsal::Options),
+    /// The server of a rehearsal
+    #[command(hide = true)]
+    TemporaryServer,
 }
 
 #[derive(clap::Args)]
@@ -133,9 +148,11 @@ type Result<T> = std::result::Result<T, Error>;
 /// See [`Error`].
 pub fn run(options: &Options) -> Result<bool> {
     match &options.action {
-        Action::Create { source, location, schedule } => {
-            let (seed, archive) = (Seed::new(source)?, Archive::open(&location.location, true)?);
+        Action::Create { source, location, schedule, recipients } => {
+            let (seed, keys) = (Seed::new(source)?, recipients.load()?);
+            let archive = Archive::open(&location.location, true, keys)?;
             archive.check_not_mirror()?;
+            create::check_encryption(&archive)?;
             if schedule.follow {
                 schedule::run(seed, archive, schedule).map(|never| match never {})
             } else {
@@ -143,10 +160,14 @@ pub fn run(options: &Options) -> Result<bool> {
             }
         }
         Action::List { location, events, json } => {
-            let archive = Archive::open(&location.location, false)?;
+            let archive = Archive::open(&location.location, false, Keys::default())?;
             if *events { list::events(&archive, *json) } else { list::backups(&archive, *json) }
         }
-        Action::Verify(location) => list::verify(&Archive::open(&location.location, false)?),
+        Action::Verify { location, identities } => {
+            list::verify(&Archive::open(&location.location, false, identities.load()?)?)
+        }
+        Action::Rehearse(options) => restore::rehearsal::run(options),
+        Action::TemporaryServer => Err(restore::temporary_server::exec()),
         Action::Restore(options) => restore::run(options).map(|()| true),
     }
 }

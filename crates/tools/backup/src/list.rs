@@ -4,14 +4,16 @@ use super::archive::Archive;
 use super::manifest::{Manifest, Shard};
 use super::progress::Progress;
 use super::timeline::{self, Generations};
-use super::{Error, Result, command, snapshot};
+use super::{Error, Result, command, settings, snapshot};
 use client::table::{align, plural};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io;
 use survey::units;
 
-fn print<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) {
+const NOT_DECRYPTED: &str = ". Only checksums were checked, because there is no --identity";
+
+pub(super) fn print<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) {
     let rows: Vec<_> = std::iter::once(header.map(String::from)).chain(rows).collect();
     for line in align(&rows) {
         println!("{line}");
@@ -61,8 +63,11 @@ pub(super) fn backups(archive: &Archive, as_json: bool) -> Result<bool> {
 pub(super) fn events(archive: &Archive, as_json: bool) -> Result<bool> {
     let (mut events, mut is_valid) = (Vec::new(), true);
     for number in archive.segments_with_events()? {
-        match archive.segment(number) {
-            Ok(segment) => segment.for_each(|entry| {
+        match archive.stored_segment(number) {
+            Ok(segment) if !segment.header().recipients.is_empty() => {
+                events.extend_from_slice(&segment.header().events);
+            }
+            Ok(segment) => archive.decrypt(segment)?.for_each(|entry| {
                 if command::is_flush(entry.words) {
                     events.push((entry.time, command::name(entry.words)));
                 }
@@ -104,7 +109,10 @@ pub(super) fn verify(archive: &Archive) -> Result<bool> {
         let checked = archive.manifest(&id).and_then(|manifest| {
             let progress = Progress::new("Verifying", manifest.keys());
             progress.each(&manifest.shards, |shard| verify_shard(archive, shard, &progress))?;
-            let keys = plural(manifest.keys(), "key");
+            settings::verify(archive, &manifest)?;
+            let is_locked_out = archive.keys.is_locked_out(manifest.recipients());
+            let keys =
+                plural(manifest.keys(), "key") + if is_locked_out { NOT_DECRYPTED } else { "" };
             if let Some(generation) = manifest.generation {
                 let log = manifest.log.map(|log| log.id);
                 generations.entry((generation, log)).or_default().push(manifest);
@@ -115,12 +123,15 @@ pub(super) fn verify(archive: &Archive) -> Result<bool> {
     }
     for backups in generations.values() {
         let name = format!("The log from {}", units::date(backups[0].time()));
-        report(&name, verify_log(archive, backups).map(|writes| plural(writes, "write")));
+        report(&name, verify_log(archive, backups));
     }
     Ok(is_valid)
 }
 
 fn verify_shard(archive: &Archive, shard: &Shard, progress: &Progress) -> Result<()> {
+    if archive.keys.is_locked_out(&shard.recipients) {
+        return snapshot::check(archive, shard);
+    }
     let foreign_keys = snapshot::read(archive, shard, progress, |_| Ok(()))?;
     // Earlier releases did not verify which server a connection had reached.
     if shard.origin.is_none() && shard.keys == 0 && foreign_keys > 0 {
@@ -130,9 +141,9 @@ fn verify_shard(archive: &Archive, shard: &Shard, progress: &Progress) -> Result
     Ok(())
 }
 
-/// Reads the generation that continues these backups, and returns the number of its writes.
-fn verify_log(archive: &Archive, backups: &[Manifest]) -> Result<u64> {
-    let (oldest, mut writes) = (&backups[0], 0);
+/// Reads the generation that continues these backups, and describes its contents.
+fn verify_log(archive: &Archive, backups: &[Manifest]) -> Result<String> {
+    let (oldest, mut writes, mut encrypted) = (&backups[0], 0, 0);
     let generations = Generations::read(archive, [oldest])?;
     let Some(tail) = generations.tail(oldest) else {
         return Err(Error::refused("it is missing or damaged. Only the snapshots can be restored"));
@@ -142,10 +153,17 @@ fn verify_log(archive: &Archive, backups: &[Manifest]) -> Result<u64> {
     }
     let end = backups.iter().map(Manifest::time).fold(tail.header.end, u64::max);
     timeline::read_log(archive, oldest, end, |segment| {
-        segment.for_each(|_| {
+        if archive.keys.is_locked_out(&segment.header().recipients) {
+            encrypted += 1;
+            return Ok(());
+        }
+        archive.decrypt(segment)?.for_each(|_| {
             writes += 1;
             Ok(())
         })
     })?;
-    Ok(writes)
+    Ok(match encrypted {
+        0 => plural(writes, "write"),
+        count => plural(count, "encrypted segment") + NOT_DECRYPTED,
+    })
 }

@@ -7,8 +7,13 @@ use sha2::{Digest, Sha256};
 use std::io;
 use wire::slot::SLOTS;
 
-/// The version that is written, and the newest that is read.
-pub(super) const FORMAT: u64 = 1;
+/// The newest version that is read.
+pub(super) const FORMAT: u64 = 2;
+
+/// The version of a manifest or segment. Earlier releases can read one that is not encrypted.
+pub(super) fn format_for(recipients: &[String]) -> u64 {
+    if recipients.is_empty() { 1 } else { FORMAT }
+}
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Manifest {
@@ -19,6 +24,18 @@ pub(super) struct Manifest {
     /// `None` if the location had no log, or if an earlier release wrote the manifest.
     pub(super) log: Option<LogState>,
     pub(super) shards: Vec<Shard>,
+    /// `None` if an earlier release or a mirror wrote the manifest.
+    pub(super) settings: Option<SavedSettings>,
+}
+
+/// The file of users and directives. It has the recipients of the snapshots.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct SavedSettings {
+    pub(super) file: String,
+    pub(super) sha256: String,
+    /// How many of each it has. `None` if the backup's user was not allowed to read them.
+    pub(super) users: Option<u64>,
+    pub(super) directives: Option<u64>,
 }
 
 /// The location's log at the time when a backup was completed. See the fields of [`Header`].
@@ -36,6 +53,8 @@ pub(super) struct Shard {
     pub(super) file: String,
     pub(super) bytes: u64,
     pub(super) sha256: String,
+    /// The public keys to which the file is encrypted, if it is.
+    pub(super) recipients: Vec<String>,
     /// When the snapshot began to arrive, in Unix milliseconds.
     pub(super) time: u64,
     /// The file's keys in other slots are not the shard's. All slots outside a cluster.
@@ -87,6 +106,13 @@ pub(super) fn parse_slots(runs: &Value) -> Option<Slots> {
     Slots::from_runs(serde_json::from_value(runs.clone()).ok()?)
 }
 
+/// A file that is not encrypted may lack the field.
+pub(super) fn parse_recipients(json: &Value) -> Option<Vec<String>> {
+    serde_json::from_value::<Option<_>>(json["recipients"].clone())
+        .ok()
+        .map(Option::unwrap_or_default)
+}
+
 fn checksum(backup: &Value) -> String {
     hex(Sha256::new_with_prefix(backup.to_string()))
 }
@@ -95,6 +121,10 @@ impl Manifest {
     /// The backup has no write from after this time.
     pub(super) fn time(&self) -> u64 {
         self.shards.iter().map(|shard| shard.time).max().unwrap_or(0)
+    }
+
+    pub(super) fn recipients(&self) -> &[String] {
+        self.shards.first().map_or(&[], |shard| &shard.recipients)
     }
 
     /// The first and the last position of its snapshots.
@@ -136,17 +166,20 @@ impl Manifest {
     pub(super) fn to_json(&self) -> Value {
         let shards: Value = self.shards.iter().map(Shard::to_json).collect();
         let log = self.log.map(|log| json!({ "id": log.id, "end": log.end, "uptime": log.uptime }));
+        let settings = self.settings.as_ref().map(|SavedSettings { file, sha256, users, directives }| {
+            json!({ "file": file, "sha256": sha256, "users": users, "directives": directives })
+        });
         json!({
             "time": self.time(), "source": self.source, "generation": self.generation,
-            "log": log, "shards": shards,
+            "log": log, "shards": shards, "settings": settings,
         })
     }
 
     pub(super) fn encode(&self) -> String {
-        let backup = self.to_json();
+        let (backup, format) = (self.to_json(), format_for(self.recipients()));
         format!(
             "{:#}\n",
-            json!({ "format": FORMAT, "sha256": checksum(&backup), "backup": backup })
+            json!({ "format": format, "sha256": checksum(&backup), "backup": backup })
         )
     }
 
@@ -178,7 +211,17 @@ impl Manifest {
                 uptime: log["uptime"].as_u64()?,
             }),
         };
+        let settings = match &backup["settings"] {
+            Value::Null => None,
+            settings => Some(SavedSettings {
+                file: settings["file"].as_str()?.into(),
+                sha256: settings["sha256"].as_str()?.into(),
+                users: settings["users"].as_u64(),
+                directives: settings["directives"].as_u64(),
+            }),
+        };
         Some(Manifest {
+            settings,
             source: backup["source"].as_str()?.into(),
             generation: backup["generation"].as_u64(),
             log,
@@ -189,7 +232,7 @@ impl Manifest {
 
 impl Shard {
     fn to_json(&self) -> Value {
-        let Shard { file, bytes, sha256, time, slots, keys, database, position, origin } = self;
+        let Shard { file, bytes, sha256, time, slots, keys, database, position, origin, .. } = self;
         let origin = origin.as_ref().map(|Origin { replid, offset, memory, foreign_keys }| {
             json!({
                 "replid": replid, "offset": offset, "memory": memory, "foreign_keys": foreign_keys,
@@ -199,6 +242,7 @@ impl Shard {
             "file": file, "bytes": bytes, "sha256": sha256, "time": time,
             "slots": slots.runs(), "keys": keys, "database": database,
             "position": [position.segment, position.index], "origin": origin,
+            "recipients": self.recipients,
         })
     }
 
@@ -219,6 +263,7 @@ impl Shard {
             file: shard["file"].as_str()?.into(),
             bytes: shard["bytes"].as_u64()?,
             sha256: shard["sha256"].as_str()?.into(),
+            recipients: parse_recipients(shard)?,
             time: shard["time"].as_u64()?,
             slots: parse_slots(&shard["slots"])?,
             keys: shard["keys"].as_u64()?,
@@ -240,6 +285,7 @@ mod tests {
             file,
             bytes: 1,
             sha256,
+            recipients: Vec::new(),
             time: 2,
             slots,
             keys: 3,
@@ -248,14 +294,21 @@ mod tests {
             origin,
         };
         let log = Some(LogState { id: 10, end: 11, uptime: 12 });
-        let manifest =
-            Manifest { source: "shop".into(), generation: Some(4), log, shards: vec![shard] };
+        let (file, sha256) = ("d".into(), "e".into());
+        let settings = Some(SavedSettings { file, sha256, users: Some(2), directives: None });
+        let manifest = Manifest {
+            source: "shop".into(),
+            generation: Some(4),
+            log,
+            shards: vec![shard],
+            settings,
+        };
         let parse =
             |from: &str, to: &str| Manifest::parse(manifest.encode().replace(from, to).as_bytes());
         assert_eq!(parse("\n", "\r\n \t").as_ref(), Ok(&manifest));
         assert_eq!(parse("{\n  \"format", "\u{feff}{\"format").as_ref(), Ok(&manifest));
         assert_eq!(parse("16383", "16382"), Err(Invalid::Damaged("wrong checksum")));
-        assert_eq!(parse("\"format\": 1", "\"format\": 2"), Err(Invalid::Newer(2)));
+        assert_eq!(parse("\"format\": 1", "\"format\": 3"), Err(Invalid::Newer(3)));
         assert_eq!(parse("}\n", ""), Err(Invalid::Damaged("not JSON")));
 
         let mut partial = manifest.clone();

@@ -7,6 +7,7 @@ mod replacement;
 mod standby;
 
 use super::archive::Archive;
+use super::encryption::Keys;
 use super::follow::{ClockSetBack, Follower, now};
 use super::primaries::Seed;
 use super::{Error, Result, metrics};
@@ -144,7 +145,7 @@ pub fn run(options: &Options) -> Result<()> {
 
 fn mirror(source: Seed, target: Seed, options: &Options) -> Result<()> {
     let listener = options.metrics.map(metrics::listen).transpose()?;
-    let archive = Archive::open(&options.dir, true)?;
+    let archive = Archive::open(&options.dir, true, Keys::default())?;
     archive.claim_for_mirror()?;
     let follower = Follower::spawn(source, archive, INTERVALS, ClockSetBack::StayAhead)?;
     let reached = Arc::new(AtomicU64::new(now()));

@@ -34,19 +34,31 @@ pub(super) enum Step<'s> {
 pub(super) struct Replay<'r> {
     /// For each slot, the first command that the target lacks.
     pub(super) next: Vec<Position>,
+    /// For each slot, the first command that is not wanted. Empty if all are.
+    pub(super) end: Vec<Position>,
     /// `--match`.
     pub(super) pattern: Option<&'r [u8]>,
     pub(super) is_cluster: bool,
 }
 
+/// The position of each slot's snapshot.
+fn positions(manifest: &Manifest) -> Vec<Position> {
+    let mut all = vec![Position::default(); SLOTS];
+    for shard in &manifest.shards {
+        shard.slots.iter().for_each(|slot| all[usize::from(slot)] = shard.position);
+    }
+    all
+}
+
 impl<'r> Replay<'r> {
     /// For a target that has the backup's snapshots.
     pub(super) fn after(manifest: &Manifest, pattern: Option<&'r [u8]>, is_cluster: bool) -> Self {
-        let mut next = vec![Position::default(); SLOTS];
-        for shard in &manifest.shards {
-            shard.slots.iter().for_each(|slot| next[usize::from(slot)] = shard.position);
-        }
-        Replay { next, pattern, is_cluster }
+        Replay { next: positions(manifest), end: Vec::new(), pattern, is_cluster }
+    }
+
+    /// Leads from the snapshots of one backup to exactly those of a later one.
+    pub(super) fn between(first: &Manifest, last: &Manifest) -> Self {
+        Replay { end: positions(last), ..Replay::after(first, None, false) }
     }
 
     pub(super) fn is_wanted(&self, key: &[u8]) -> bool {
@@ -56,6 +68,7 @@ impl<'r> Replay<'r> {
 
     fn lacks(&self, slot: u16, entry: &Entry<'_>) -> bool {
         self.next[usize::from(slot)] <= entry.position
+            && self.end.get(usize::from(slot)).is_none_or(|end| entry.position < *end)
     }
 
     /// Fails if the command cannot be replayed on this target.
@@ -147,17 +160,20 @@ impl<'r> Replay<'r> {
         applied.map_err(Error::Server)
     }
 
-    /// Writes the keys and function libraries of a snapshot.
+    /// Writes the keys and function libraries of a snapshot. Returns how many of those keys have
+    /// expired.
     pub(super) fn load(
         &self,
         (archive, shard): (&Archive, &Shard),
         target: &mut Target,
         progress: &Progress,
-    ) -> Result<()> {
+    ) -> Result<u64> {
+        let (now, mut expired) = (clock::system(), 0);
         snapshot::read(archive, shard, progress, |record| {
             let written = match record {
                 Record::Key(read, value) if self.is_wanted(read.key) => {
                     let (key, expiry) = ((read.db, read.key), read.expires);
+                    expired += u64::from(expiry.is_some_and(|time| time < now));
                     match value {
                         Value::Decoded(value) => target.set(key, value, expiry, self.is_cluster),
                         Value::Payload(payload) => target.set_payload(key, payload, expiry),
@@ -168,7 +184,7 @@ impl<'r> Replay<'r> {
             };
             written.map_err(Error::Server)
         })?;
-        target.flush().map_err(Error::Server)
+        target.flush().map(|()| expired).map_err(Error::Server)
     }
 }
 
@@ -259,8 +275,8 @@ mod tests {
         let (position, slots) = (Position::default(), Slots::all());
         let entry =
             Entry { position, time: 5, database: 0, slots: &slots, words: &words, raw: &raw };
-        let replay =
-            Replay { next: vec![position; SLOTS], pattern: pattern.map(str::as_bytes), is_cluster };
+        let (next, pattern) = (vec![position; SLOTS], pattern.map(str::as_bytes));
+        let replay = Replay { next, end: Vec::new(), pattern, is_cluster };
         let mut lines = Vec::new();
         let taken = replay.steps(&entry, |step| {
             let mut words = Vec::new();

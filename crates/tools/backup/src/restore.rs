@@ -2,15 +2,19 @@
 
 mod contents;
 mod preflight;
+pub(super) mod rehearsal;
+pub(super) mod temporary_server;
 
 use super::archive::Archive;
+use super::encryption::Identities;
 use super::manifest::Manifest;
 use super::primaries::{Primaries, Primary, Seed};
 use super::progress::Progress;
 use super::replay::{Replay, Step};
-use super::segment::Entry;
+use super::segment::{Entry, Header};
+use super::settings::{Settings, Wanted};
 use super::timeline::{self, Choice, Continuation, Request};
-use super::{Deployment, Error, Location, Result, memory};
+use super::{Deployment, Error, Location, Result, memory, snapshot};
 use chrono::{DateTime, NaiveDateTime};
 use client::info::Info;
 use client::table::plural;
@@ -30,6 +34,8 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const EVICTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// A log without a segment for this many milliseconds was not being written.
 const MAX_PAUSE: u64 = 15_000;
+/// The most FLUSHALL, FLUSHDB and SWAPDB commands that the plan names.
+const MAX_EVENTS: usize = 10;
 
 #[derive(clap::Args)]
 pub(super) struct Options {
@@ -37,8 +43,18 @@ pub(super) struct Options {
     location: Location,
     #[command(flatten)]
     target: Deployment,
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    changes: Changes,
+}
+
+/// Which data of a location is wanted.
+#[derive(clap::Args)]
+#[command(about = None, long_about = None)]
+struct Selection {
     /// Restore the data as of this time, such as '2026-03-01 14:30:00' (UTC) or
-    /// 2026-03-01T15:30:00+01:00
+    /// 2026-03-01T15:30:00+01:00. That includes the whole second, unless it has a fraction
     #[arg(long, value_parser = parse_time)]
     time: Option<u64>,
     /// Begin with this backup instead of the newest. 'holdfast backup verify' shows the IDs
@@ -47,6 +63,14 @@ pub(super) struct Options {
     /// Restore the last snapshot up to that time, and none of the later writes
     #[arg(long)]
     snapshot_only: bool,
+    #[command(flatten)]
+    identities: Identities,
+}
+
+/// How the target is changed.
+#[derive(clap::Args, Default)]
+#[command(about = None, long_about = None)]
+struct Changes {
     /// Restore only the keys that match this pattern, and no functions
     #[arg(long = "match", value_name = "PATTERN")]
     pattern: Option<OsString>,
@@ -56,6 +80,8 @@ pub(super) struct Options {
     /// Continue if the data exceeds the target's maxmemory, and accept that it evicts keys
     #[arg(long)]
     ignore_maxmemory: bool,
+    #[command(flatten)]
+    wanted: Wanted,
     /// Only verify the backup and show the plan
     #[arg(long)]
     dry_run: bool,
@@ -66,18 +92,20 @@ pub(super) struct Options {
 
 /// In Unix milliseconds. A time without a fraction includes its whole second, as `list` shows it.
 fn parse_time(text: &str) -> std::result::Result<u64, &'static str> {
-    let plain = text.trim_end_matches("UTC").trim().replacen('T', " ", 1);
-    let plain =
-        NaiveDateTime::parse_from_str(&plain, "%Y-%m-%d %H:%M:%S%.f").map(|time| time.and_utc());
-    let time = plain.or_else(|_| DateTime::parse_from_rfc3339(text).map(|time| time.to_utc()));
+    let plain = text.trim().trim_end_matches("UTC").trim().replacen(['T', 't'], " ", 1);
+    let with_offset = DateTime::parse_from_str(&plain, "%Y-%m-%d %H:%M:%S%.f%#z");
+    let time = with_offset.map(|time| time.to_utc()).or_else(|_| {
+        NaiveDateTime::parse_from_str(&plain, "%Y-%m-%d %H:%M:%S%.f").map(|time| time.and_utc())
+    });
     let millis = time.ok().and_then(|time| u64::try_from(time.timestamp_millis()).ok());
-    let millis = millis.ok_or("expected YYYY-MM-DD HH:MM:SS in UTC, or an RFC 3339 time")?;
+    let millis =
+        millis.ok_or("expected YYYY-MM-DD HH:MM:SS, in UTC or with an offset such as +09")?;
     Ok(millis + if text.contains('.') { 0 } else { 999 })
 }
 
 struct Restore<'r> {
-    options: &'r Options,
-    archive: Archive,
+    options: &'r Changes,
+    archive: &'r Archive,
     manifest: Manifest,
     log: Continuation,
     replay: Replay<'r>,
@@ -93,14 +121,31 @@ struct LogSummary {
     checked_until: u64,
     /// The most memory that the source used.
     memory: u64,
+    /// The last header whose count of keys the target must have after that segment.
+    counted: Option<Header>,
 }
 
-pub(super) fn run(options: &Options) -> Result<()> {
-    let archive = Archive::open(&options.location.location, false)?;
-    let (id, time) = (options.backup.as_deref(), options.time);
-    let request = Request { id, time, uses_log: !options.snapshot_only };
-    let Choice { manifest, log } = timeline::choose(&archive, &request)?;
-    let seed = Seed::new(&options.target)?;
+impl Selection {
+    fn open(&self, location: &Location) -> Result<Archive> {
+        Archive::open(&location.location, false, self.identities.load()?)
+    }
+
+    fn choose(&self, archive: &Archive) -> Result<Choice> {
+        let (id, time) = (self.backup.as_deref(), self.time);
+        let choice =
+            timeline::choose(archive, &Request { id, time, uses_log: !self.snapshot_only })?;
+        choice.manifest.shards.iter().try_for_each(|shard| snapshot::check_key(archive, shard))?;
+        Ok(choice)
+    }
+}
+
+pub(super) fn run(
+    Options { location, target, selection, changes: options }: &Options,
+) -> Result<()> {
+    let archive = &selection.open(location)?;
+    let Choice { manifest, log } = selection.choose(archive)?;
+    let settings = Settings::read(archive, &manifest, options.wanted)?;
+    let seed = Seed::new(target)?;
     let (first, connector) = (seed.primaries()?, &seed.access.servers);
     check_target(options, &first)?;
     let pattern = options.pattern.as_deref().map(OsStrExt::as_bytes);
@@ -117,6 +162,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
     // That may have taken long, and so may the operator's answer.
     let target = restore.survey_again(&seed, &first)?;
     let warnings = preflight::check(&restore, &contents, &target)?;
+    settings.check(&target, connector)?;
     restore.print_plan(&contents, &target);
     for warning in &warnings {
         println!("Warning: {warning}.");
@@ -130,18 +176,33 @@ pub(super) fn run(options: &Options) -> Result<()> {
         preflight::check_flush(&restore, &target)?;
     }
     let connections = restore.connect(&target)?;
-    let evictions = restore.write(connections, &target, proof.as_ref());
-    match evictions.map_err(|error| Error::Interrupted(Box::new(error)))? {
-        0 => println!("Restored {}, except any keys that have expired.", contents.describe()),
-        count => println!(
-            "The target has evicted {} so far, so it has only part of the backup.",
-            plural(count, "key")
-        ),
-    }
-    Ok(())
+    let outcome = restore.write(connections, &target, (&contents, proof.as_ref()));
+    outcome.map_err(|error| Error::Interrupted(Box::new(error)))?.print(&contents);
+    settings.apply(&target, connector)
 }
 
-fn check_target(options: &Options, target: &Primaries) -> Result<()> {
+/// The keys that a complete restore has not left in the target.
+struct Outcome {
+    expired: u64,
+    /// Only if the operator has accepted that.
+    evicted: u64,
+}
+
+impl Outcome {
+    fn print(&self, contents: &Contents) {
+        let restored = contents.describe();
+        match (self.evicted, plural(self.expired, "key")) {
+            (0, _) if self.expired == 0 => println!("Restored {restored}."),
+            (0, expired) => println!("Restored {restored}, except {expired} that had expired."),
+            (count, _) => println!(
+                "The target has evicted {} so far, so it has only part of the backup.",
+                plural(count, "key")
+            ),
+        }
+    }
+}
+
+fn check_target(options: &Changes, target: &Primaries) -> Result<()> {
     let (keys, libraries) = (target.keys(), target.libraries());
     let what = if options.pattern.is_some() { "the keys that match" } else { "that" };
     if target.all.iter().any(Primary::is_standby) {
@@ -174,7 +235,7 @@ fn replay_denial(target: &Primaries, connector: &Connector) -> Result<Option<Str
 }
 
 /// The permission to delete the target's data, if `--replace` asks for that.
-fn confirm_deletion(options: &Options, target: &Primaries) -> Result<Option<Proof>> {
+fn confirm_deletion(options: &Changes, target: &Primaries) -> Result<Option<Proof>> {
     if !options.replace {
         return Ok(None);
     }
@@ -219,9 +280,21 @@ impl Restore<'_> {
         mut take: impl FnMut(&Entry<'_>, Step<'_>) -> Result<()>,
     ) -> Result<LogSummary> {
         let Continuation::Until(until) = self.log else { return Ok(LogSummary::default()) };
-        let mut memory = 0;
-        let checked_until = timeline::read_log(&self.archive, &self.manifest, until, |segment| {
-            memory = memory.max(segment.header.memory);
+        let (mut summary, mut has_migrated) = (LogSummary::default(), false);
+        let checked_until = timeline::read_log(self.archive, &self.manifest, until, |segment| {
+            let segment = self.archive.decrypt(segment)?;
+            let header = &segment.header;
+            summary.memory = summary.memory.max(header.memory);
+            // A primary goes on counting the keys of a migrated slot for a while.
+            let mut cursors = header.cursors.iter().filter(|cursor| !cursor.slots.is_empty());
+            has_migrated |= !cursors
+                .all(|cursor| self.manifest.shards.iter().any(|shard| shard.slots == cursor.slots));
+            let is_replayed =
+                header.latest <= until && header.number >= self.manifest.positions().1.segment;
+            if header.keys.is_some() && is_replayed && !has_migrated && header.transfers.is_empty()
+            {
+                summary.counted = Some(header.clone());
+            }
             segment.for_each(|entry| {
                 if entry.time > until {
                     return Ok(());
@@ -229,7 +302,7 @@ impl Restore<'_> {
                 self.replay.steps(entry, |step| take(entry, step))
             })
         })?;
-        Ok(LogSummary { checked_until, memory })
+        Ok(LogSummary { checked_until, ..summary })
     }
 
     fn print_plan(&self, contents: &Contents, primaries: &Primaries) {
@@ -240,10 +313,12 @@ impl Restore<'_> {
         println!("Backup{}: {date}, {keys} in {count}, verified.", of.unwrap_or_default());
         let spread = time - shards.iter().map(|shard| shard.time).min().unwrap_or(time);
         match self.log {
-            Continuation::Until(until) if until > contents.checked_until + MAX_PAUSE => println!(
-                "The log was interrupted, so the data may be as old as {}.",
-                units::date(contents.checked_until)
-            ),
+            Continuation::Until(until) if until > contents.log.checked_until + MAX_PAUSE => {
+                println!(
+                    "The log was interrupted, so the data may be as old as {}.",
+                    units::date(contents.log.checked_until)
+                )
+            }
             Continuation::Until(until) => {
                 println!("The log continues it up to {}.", units::exact_date(until));
             }
@@ -266,6 +341,16 @@ impl Restore<'_> {
             format!("delete the target's {keys} and its functions, and ")
         };
         println!("Plan: {first}write {} to {}.", contents.describe(), addresses.join(", "));
+        println!("{}", self.options.wanted.describe(&self.manifest));
+        for (time, name) in contents.events.iter().rev().take(MAX_EVENTS).rev() {
+            let (date, before) = (units::exact_date(*time), units::exact_date(time - 1));
+            println!(
+                "Warning: the log replays the {name} of {date}. --time '{before}' stops before it."
+            );
+        }
+        if let earlier @ 1.. = contents.events.len().saturating_sub(MAX_EVENTS) {
+            println!("It also replays {earlier} earlier ones. See holdfast backup list --events.");
+        }
     }
 }
 
@@ -275,13 +360,12 @@ impl Restore<'_> {
         target.open("restore", self.connector, self.replays)
     }
 
-    /// Returns how many keys the target has evicted, if the operator has accepted that.
     fn write(
         &self,
         mut target: Target,
         primaries: &Primaries,
-        proof: Option<&Proof>,
-    ) -> Result<u64> {
+        (contents, proof): (&Contents, Option<&Proof>),
+    ) -> Result<Outcome> {
         let cleared = match (proof, &self.options.pattern) {
             (None, _) => Ok(()),
             (Some(proof), Some(_)) => {
@@ -291,17 +375,55 @@ impl Restore<'_> {
         };
         cleared.map_err(Error::Server)?;
         let before = self.memory_state(primaries)?;
-        let progress = Progress::new("Restoring", self.manifest.keys());
-        progress.each(&self.manifest.shards, |shard| {
-            let mut target = self.connect(primaries)?;
-            self.replay.load((&self.archive, shard), &mut target, &progress)?;
-            finish(&mut target)
-        })?;
+        let mut expired = self.load_snapshots(primaries)?;
         self.steps(|entry, step| self.replay.apply(&mut target, entry, step))?;
         finish(&mut target)?;
+        if contents.writes > 0 {
+            expired = self.count_expired(&mut target, primaries)?;
+        }
         // Holdfast evicts only when the last connection that has sent REPLAY is closed.
         drop(target);
-        self.check_evictions(primaries, before.evicted)
+        Ok(Outcome { expired, evicted: self.check_evictions(primaries, before.evicted)? })
+    }
+
+    /// Returns how many of their keys have expired.
+    fn load_snapshots(&self, primaries: &Primaries) -> Result<u64> {
+        let progress = Progress::new("Restoring", self.manifest.keys());
+        let expired = progress.each(&self.manifest.shards, |shard| {
+            let mut target = self.connect(primaries)?;
+            let expired = self.replay.load((self.archive, shard), &mut target, &progress)?;
+            finish(&mut target).map(|()| expired)
+        })?;
+        Ok(expired.into_iter().sum())
+    }
+
+    /// The target still has its expired keys, but SCAN shows them only to `replaying`.
+    fn count_expired(&self, replaying: &mut Target, primaries: &Primaries) -> Result<u64> {
+        let (keys, expiring) = self.count_keys(primaries)?;
+        if expiring == 0 {
+            return Ok(0);
+        }
+        let count = |target: &mut Target| {
+            target.count(|key| self.replay.is_wanted(key)).map_err(Error::Server)
+        };
+        let held = if self.options.pattern.is_some() { count(replaying)? } else { keys };
+        Ok(held.saturating_sub(count(&mut primaries.open("restore", self.connector, false)?)?))
+    }
+
+    /// The target's keys, and those of them that have a TTL.
+    fn count_keys(&self, primaries: &Primaries) -> Result<(u64, u64)> {
+        let (mut keys, mut expiring) = (0, 0);
+        for primary in &primaries.all {
+            for database in self.info(primary)?.databases() {
+                (keys, expiring) = (keys + database.keys, expiring + database.expires);
+            }
+        }
+        Ok((keys, expiring))
+    }
+
+    fn info(&self, primary: &Primary) -> Result<Info> {
+        let info = self.connector.query_text(&primary.endpoint, &["INFO"]);
+        info.map(Info).map_err(|error| Error::Server(error.to_string()))
     }
 
     fn check_evictions(&self, primaries: &Primaries, before: u64) -> Result<u64> {
@@ -330,8 +452,7 @@ impl Restore<'_> {
     fn memory_state(&self, primaries: &Primaries) -> Result<MemoryState> {
         let mut state = MemoryState::default();
         for primary in &primaries.all {
-            let info = self.connector.query_text(&primary.endpoint, &["INFO"]);
-            let info = Info(info.map_err(|error| Error::Server(error.to_string()))?);
+            let info = self.info(primary)?;
             let missing = || format!("{}: its INFO has no evicted_keys", name(&primary.address));
             state.evicted += info.number("evicted_keys").ok_or_else(|| Error::Server(missing()))?;
             if memory::is_exceeded(&info) {
@@ -370,6 +491,9 @@ mod tests {
         for text in ["1970-01-01 00:01:00", "1970-01-01 00:01:00 UTC", "1970-01-01T01:01:00+01:00"]
         {
             assert_eq!(parse_time(text), Ok(60_999), "{text}");
+        }
+        for offset in ["+09", "+0900", "+09:00", " +09"] {
+            assert_eq!(parse_time(&format!("1970-01-01 09:01:00{offset}")), Ok(60_999), "{offset}");
         }
         assert_eq!(parse_time("1970-01-01T00:01:00.250Z"), Ok(60_250));
         assert!(

@@ -5,6 +5,7 @@ use super::follow::{ClockSetBack, Follower, State, note, now};
 use super::manifest::Manifest;
 use super::metrics::{self, Metric};
 use super::primaries::Seed;
+use super::restore::rehearsal::Record;
 use super::timeline::Generations;
 use super::{Error, Result, create, retention};
 use std::convert::Infallible;
@@ -55,6 +56,7 @@ fn parse_duration(text: &str) -> std::result::Result<u64, &'static str> {
 struct Schedule {
     follower: Arc<Follower>,
     snapshots: Mutex<Snapshots>,
+    rehearsal: Mutex<Option<Record>>,
 }
 
 #[derive(Clone, Copy)]
@@ -90,9 +92,18 @@ pub(super) fn run(seed: Seed, archive: Archive, options: &Options) -> Result<Inf
         }
         None => (now(), now()),
     };
+    match archive.excludes_other_writers() {
+        Ok(true) => {}
+        Ok(false) => note(format_args!(
+            "Warning: the store ignores If-None-Match, so a second --follow for this location \
+             would damage the log without an error. Make sure that only one runs"
+        )),
+        Err(error) => note(format_args!("Cannot test conditional writes: {error}")),
+    }
     let follower = Follower::spawn(seed, archive, INTERVALS, ClockSetBack::NewGeneration)?;
     follower.update(|state| state.restorable_until = restorable_until.min(now()));
-    let schedule = Arc::new(Schedule { follower, snapshots: Mutex::new(Snapshots::newest(saved)) });
+    let (snapshots, rehearsal) = (Mutex::new(Snapshots::newest(saved)), Mutex::default());
+    let schedule = Arc::new(Schedule { follower, snapshots, rehearsal });
     let shared = Arc::clone(&schedule);
     let _metrics = metrics::serve(listener, move || shared.metrics())?;
     schedule.run(newest, options)
@@ -110,10 +121,17 @@ impl Schedule {
         loop {
             let began = Instant::now();
             let generation = self.check(&mut newest);
+            // The metrics keep their values while the record cannot be read.
+            if let Ok(record) = Record::read(&self.follower.archive) {
+                *self.rehearsal.lock().unwrap_or_else(PoisonError::into_inner) = record;
+            }
+            let has_other_keys = newest.as_ref().is_some_and(|(_, manifest)| {
+                manifest.recipients() != self.follower.archive.keys.recipients()
+            });
             let [shortest, longest] = CHECK_INTERVALS;
             let check_at = began + (began.elapsed() * CHECK_PAUSE_FACTOR).clamp(shortest, longest);
             let is_due = |state: &State| {
-                let lacks_backup = generation != Some(state.generation);
+                let lacks_backup = generation != Some(state.generation) || has_other_keys;
                 let is_old = self.snapshots().age() >= options.snapshot_every;
                 state.generation > 0 && Instant::now() >= retry_at && (lacks_backup || is_old)
             };
@@ -122,7 +140,7 @@ impl Schedule {
             if !is_due(&state) {
                 continue;
             }
-            match self.follower.snapshot() {
+            match self.follower.snapshot(create::Scope::DataAndSettings) {
                 Ok(backup) => {
                     self.complete(&backup.1, options.keep);
                     (newest, delay) = (Some(backup), RETRY_DELAYS[0]);
@@ -191,7 +209,8 @@ impl Schedule {
 
     fn metrics(&self) -> Vec<Metric> {
         let (state, snapshots) = (self.follower.state(), *self.snapshots());
-        vec![
+        let rehearsal = *self.rehearsal.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut metrics = vec![
             (
                 "holdfast_backup_lag_seconds",
                 now().saturating_sub(state.restorable_until) as f64 / 1000.0,
@@ -208,6 +227,8 @@ impl Schedule {
                 "The snapshots that have failed since the newest one.",
             ),
             ("holdfast_backup_gaps_total", state.gaps as f64, "Gaps in the log."),
-        ]
+        ];
+        metrics.extend(rehearsal.into_iter().flat_map(Record::metrics));
+        metrics
     }
 }

@@ -4,7 +4,8 @@
 //! order. A *generation* is a run of segments without a gap.
 
 use super::command::{self, Malformed};
-use super::manifest::{FORMAT, Invalid, parse_slots};
+use super::encryption::Keys;
+use super::manifest::{FORMAT, Invalid, format_for, parse_recipients, parse_slots};
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use object_storage::SpillBuffer;
 use planner::Slots;
@@ -37,6 +38,13 @@ pub(super) struct Header {
     pub(super) uptime: u64,
     /// The sum of [`memory::in_use`](super::memory::in_use) over all primaries.
     pub(super) memory: u64,
+    /// How many keys the primaries had at the cursors, if each has been polled exactly there.
+    pub(super) keys: Option<u64>,
+    /// The public keys to which the commands are encrypted, if they are.
+    pub(super) recipients: Vec<String>,
+    /// The time and name of each command that has emptied or replaced a database. Earlier releases,
+    /// whose commands are never encrypted, do not write them.
+    pub(super) events: Vec<(u64, String)>,
     pub(super) cursors: Vec<Cursor>,
     pub(super) transfers: Vec<Transfer>,
 }
@@ -76,9 +84,10 @@ impl Header {
             json!({ "job": job, "slots": slots, "time": time })
         };
         json!({
-            "format": FORMAT, "log": self.log, "number": self.number,
+            "format": format_for(&self.recipients), "log": self.log, "number": self.number,
             "generation": self.generation, "end": self.end, "latest": self.latest,
-            "uptime": self.uptime, "memory": self.memory,
+            "uptime": self.uptime, "memory": self.memory, "keys": self.keys,
+            "recipients": self.recipients, "events": self.events,
             "cursors": self.cursors.iter().map(cursor).collect::<Value>(),
             "transfers": self.transfers.iter().map(transfer).collect::<Value>(),
         })
@@ -110,6 +119,9 @@ impl Header {
             latest: optional("latest"),
             uptime: optional("uptime"),
             memory: optional("memory"),
+            keys: json["keys"].as_u64(),
+            recipients: parse_recipients(json)?,
+            events: serde_json::from_value(json["events"].clone()).unwrap_or_default(),
             cursors: json["cursors"].as_array()?.iter().map(cursor).collect::<Option<_>>()?,
             transfers: json["transfers"].as_array()?.iter().map(transfer).collect::<Option<_>>()?,
         })
@@ -136,15 +148,39 @@ impl Body {
         self.count += 1;
     }
 
-    pub(super) fn encode(&self, header: &Header) -> io::Result<SpillBuffer> {
-        let mut file = GzEncoder::new(SpillBuffer::default(), Compression::fast());
+    /// Only the commands are encrypted, so that the log can be continued and listed without a key.
+    pub(super) fn encode(&self, header: &Header, keys: &Keys) -> io::Result<SpillBuffer> {
+        let is_encrypted = !header.recipients.is_empty();
+        let level = if is_encrypted { Compression::none() } else { Compression::fast() };
+        let mut file = GzEncoder::new(SpillBuffer::default(), level);
         file.write_all(format!("{}\n", header.to_json()).as_bytes())?;
-        file.write_all(&self.bytes)?;
+        if is_encrypted {
+            let mut commands = GzEncoder::new(keys.encrypt(&mut file)?, Compression::fast());
+            commands.write_all(&self.bytes)?;
+            commands.finish()?.finish()?;
+        } else {
+            file.write_all(&self.bytes)?;
+        }
         file.finish()
     }
 }
 
-/// A segment that has been read, and whose checksum is right.
+fn decompress(file: impl Read) -> io::Result<SpillBuffer> {
+    let mut bytes = SpillBuffer::default();
+    io::copy(&mut GzDecoder::new(file), &mut bytes).map_err(|error| match error.kind() {
+        // The decoder's errors. The others are the store's, and may pass.
+        io::ErrorKind::InvalidInput | io::ErrorKind::UnexpectedEof => {
+            Invalid::Damaged("invalid gzip").into()
+        }
+        _ => error,
+    })?;
+    Ok(bytes)
+}
+
+/// A segment that has been read, and whose checksum is right. Its commands may be encrypted.
+pub(super) struct StoredSegment(Segment);
+
+/// A segment whose commands can be read.
 pub(super) struct Segment {
     pub(super) header: Header,
     bytes: SpillBuffer,
@@ -162,15 +198,10 @@ pub(super) struct Entry<'e> {
     pub(super) raw: &'e [u8],
 }
 
-impl Segment {
+impl StoredSegment {
     pub(super) fn read(file: impl Read, number: u64) -> io::Result<Self> {
         let damaged = |why| io::Error::from(Invalid::Damaged(why));
-        let mut bytes = SpillBuffer::default();
-        io::copy(&mut GzDecoder::new(file), &mut bytes).map_err(|error| match error.kind() {
-            // The decoder's errors. The others are the store's, and may pass.
-            io::ErrorKind::InvalidInput | io::ErrorKind::UnexpectedEof => damaged("invalid gzip"),
-            _ => error,
-        })?;
+        let bytes = decompress(file)?;
         let end = bytes.iter().position(|byte| *byte == b'\n').ok_or(damaged("no header"))?;
         let json: Value = serde_json::from_slice(&bytes[..end]).map_err(|_| damaged("not JSON"))?;
         if let Some(format) = json["format"].as_u64().filter(|format| *format > FORMAT) {
@@ -178,10 +209,26 @@ impl Segment {
         }
         match Header::parse(&json).ok_or(damaged("a field is missing"))? {
             header if header.number != number => Err(damaged("it has another number")),
-            header => Ok(Segment { header, bytes, body_start: end + 1 }),
+            header => Ok(StoredSegment(Segment { header, bytes, body_start: end + 1 })),
         }
     }
 
+    pub(super) fn header(&self) -> &Header {
+        &self.0.header
+    }
+
+    pub(super) fn decrypt(self, keys: &Keys) -> io::Result<Segment> {
+        let StoredSegment(segment) = self;
+        if segment.header.recipients.is_empty() {
+            return Ok(segment);
+        }
+        let commands = &segment.bytes[segment.body_start..];
+        let bytes = decompress(keys.decrypt(commands, &segment.header.recipients)?)?;
+        Ok(Segment { header: segment.header, bytes, body_start: 0 })
+    }
+}
+
+impl Segment {
     pub(super) fn len(&self) -> usize {
         self.bytes.len()
     }

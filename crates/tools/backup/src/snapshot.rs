@@ -1,6 +1,7 @@
-//! Writes and reads one shard's snapshot: an RDB file, compressed with gzip.
+//! Writes and reads one shard's snapshot: an RDB file, compressed with gzip and possibly encrypted.
 
 use super::archive::Archive;
+use super::encryption::Writer;
 use super::manifest::{Origin, Shard, hex};
 use super::primaries::Primary;
 use super::progress::Progress;
@@ -252,7 +253,7 @@ pub(super) fn save(
     progress: &Progress,
 ) -> Result<Option<Shard>> {
     let of_file = |error| archive.error(file, error);
-    let upload = Summed::new(archive.write(file)?);
+    let upload = archive.keys.encrypt(Summed::new(archive.write(file)?)).map_err(of_file)?;
     let Some(mut transfer) = Transfer::request(source, locator).map_err(Error::Server)? else {
         return Ok(None);
     };
@@ -270,7 +271,8 @@ pub(super) fn save(
     let Receiver { decoder, file: encoder, .. } = receiver;
     decoder.finish().map_err(of_server)?;
     decoder.check_count(transfer.counted_keys()).map_err(of_server)?;
-    let Summed { inner, digest, bytes } = encoder.finish().map_err(of_file)?;
+    let Summed { inner, digest, bytes } =
+        encoder.finish().and_then(Writer::finish).map_err(of_file)?;
     inner.finish().map_err(of_file)?;
     let Cursor { replid, offset, slots, .. } = transfer.cursor;
     let memory = memory::in_use(&transfer.info);
@@ -278,6 +280,7 @@ pub(super) fn save(
         file: file.into(),
         bytes,
         sha256: hex(digest),
+        recipients: archive.keys.recipients(),
         time,
         slots,
         keys: decoder.keys,
@@ -309,6 +312,12 @@ pub(super) fn check(archive: &Archive, shard: &Shard) -> Result<()> {
     check_rest(archive, shard, open(archive, shard)?)
 }
 
+/// Fails if a file is encrypted, and its secret key has not been given.
+pub(super) fn check_key(archive: &Archive, shard: &Shard) -> Result<()> {
+    let identity = archive.keys.identity_for(&shard.recipients);
+    identity.map(drop).map_err(|error| archive.error(&shard.file, error))
+}
+
 /// Passes a shard's records to `take`, and returns the number of keys in other slots. The file's
 /// checksum is known to be right only at the end.
 pub(super) fn read(
@@ -318,7 +327,10 @@ pub(super) fn read(
     mut take: impl FnMut(Record<'_>) -> Result<()>,
 ) -> Result<u64> {
     let failed = |error| damaged(archive, shard, error);
-    let mut file = GzDecoder::new(open(archive, shard)?);
+    check_key(archive, shard)?;
+    let mut stored = open(archive, shard)?;
+    let mut file =
+        GzDecoder::new(archive.keys.decrypt(&mut stored, &shard.recipients).map_err(failed)?);
     let mut decoder = Decoder::new(&shard.slots, progress).map_err(failed)?;
     let (is_own, mut buffer, mut payload) =
         (decoder.owns(), vec![0; CHUNK], SpillBuffer::default());
@@ -344,7 +356,8 @@ pub(super) fn read(
         }
     }
     decoder.finish().map_err(failed)?;
-    check_rest(archive, shard, file.into_inner())?;
+    drop(file);
+    check_rest(archive, shard, stored)?;
     if decoder.keys != shard.keys {
         let why = format!("it has {} keys, and the manifest {}", decoder.keys, shard.keys);
         return Err(damaged(archive, shard, why));

@@ -5,7 +5,7 @@
 
 use super::archive::{self, Archive, Tail};
 use super::manifest::Manifest;
-use super::segment::{Header, Segment};
+use super::segment::{Header, StoredSegment};
 use super::{Error, Result, clock};
 use survey::units;
 
@@ -210,21 +210,22 @@ pub(super) fn read_log(
     archive: &Archive,
     manifest: &Manifest,
     until: u64,
-    mut take: impl FnMut(&Segment) -> Result<()>,
+    mut take: impl FnMut(StoredSegment) -> Result<()>,
 ) -> Result<u64> {
     let first = manifest.positions().0.segment;
     check_same_log(archive, manifest)?;
     let (last, mut end) = (archive.last_segment()?.unwrap_or(0), manifest.time());
-    for number in first..=last {
-        let segment = archive.segment(number)?;
-        if !manifest.is_continued_by(&segment.header) {
-            break;
+    let mut has_reached = false;
+    archive.read_segments(first..=last, |segment| {
+        if !manifest.is_continued_by(segment.header()) {
+            return Ok(false);
         }
-        take(&segment)?;
-        if segment.header.end >= until {
-            return Ok(end);
-        }
-        end = end.max(segment.header.end);
+        has_reached = segment.header().end >= until;
+        end = if has_reached { end } else { end.max(segment.header().end) };
+        take(segment).map(|()| !has_reached)
+    })?;
+    if has_reached {
+        return Ok(end);
     }
     Err(Error::Refused(format!(
         "the log does not reach that time. The last restorable one before it is {}",

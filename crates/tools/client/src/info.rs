@@ -13,6 +13,8 @@ pub struct Database {
     pub index: u32,
     /// How many keys it has.
     pub keys: u64,
+    /// How many of those have a TTL.
+    pub expires: u64,
     /// How many of its hashes have a field that expires.
     pub hashes_with_field_ttls: u64,
 }
@@ -61,6 +63,7 @@ impl Info {
             Some(Database {
                 index: index.parse().ok()?,
                 keys: number(value, "keys"),
+                expires: number(value, "expires"),
                 // Redis's name, and Valkey's.
                 hashes_with_field_ttls: number(value, "subexpiry")
                     + number(value, "keys_with_volatile_items"),

@@ -216,7 +216,7 @@ impl<'i> Inspection<'i> {
     }
 
     fn keyspace(&mut self, databases: &[Database], in_cluster: bool) {
-        for Database { index, keys, hashes_with_field_ttls } in databases {
+        for Database { index, keys, hashes_with_field_ttls, .. } in databases {
             if in_cluster && *index != 0 {
                 let (subject, message) = (format!("db{index}"), "has keys in a cluster");
                 let next_step = "Give every Holdfast node the same cluster-databases.";

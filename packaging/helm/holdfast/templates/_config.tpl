@@ -26,7 +26,7 @@ appendfsync {{ .appendfsync }}
 lossless-auto-takeover yes
 {{- end }}
 {{- end }}
-{{- if and (not .Values.persistence.enabled) (gt (int .Values.shards) 1) (gt (int .Values.replicas) 0) }}
+{{- if and (not .Values.persistence.enabled) (gt (int .Values.shards) 1) }}
 shutdown-on-sigterm "safe failover"
 {{- end }}
 {{- if .Values.tls.secret }}

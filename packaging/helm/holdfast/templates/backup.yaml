@@ -4,6 +4,7 @@
 {{- $labels := include "holdfast.labels" (list $ "backup") }}
 {{- $selector := include "holdfast.selector" (list $ "backup") }}
 {{- $arguments := list "--follow" "--metrics" "[::]:9121" "--snapshot-every" .snapshotEvery "--keep" .keep }}
+{{- range .recipients }}{{ $arguments = concat $arguments (list "--recipient" .) }}{{ end }}
 {{- $tool := concat (list $ "backup create") $arguments (list (print (include "holdfast.peers" $) ":6379") .location) }}
 apiVersion: apps/v1
 kind: Deployment

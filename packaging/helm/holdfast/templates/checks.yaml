@@ -36,3 +36,6 @@
 {{- if and (.Values.backup.location | default "" | hasPrefix "/") (not .Values.backup.volume) }}
 {{- fail "backup.location: a directory needs backup.volume, such as {persistentVolumeClaim: {claimName: backups}}" }}
 {{- end }}
+{{- if and .Values.backup.recipients (.Values.backup.rehearsal).schedule (not (.Values.backup.rehearsal).existingSecret) }}
+{{- fail "backup.rehearsal: encrypted backups need backup.rehearsal.existingSecret, a Secret whose key 'identity' has the secret keys" }}
+{{- end }}

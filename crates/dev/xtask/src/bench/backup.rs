@@ -1,5 +1,7 @@
 //! `--backup`: the speed and memory of `holdfast backup` and `holdfast mirror`.
 
+mod long_log;
+
 use super::options::Options;
 use super::{peers, report};
 use anyhow::{Result, ensure};
@@ -32,7 +34,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     cores::on_all_cores(|| {
         bench.many_keys()?;
         bench.large_values()?;
-        bench.mirror()
+        bench.mirror()?;
+        bench.long_log()
     })?;
     report::table(&bench.table);
     Ok(())

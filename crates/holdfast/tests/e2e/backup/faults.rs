@@ -210,7 +210,7 @@ fn each_request_of_follow_fails() {
             // An acknowledgement has no reply, and the polls repeat until the command is stopped.
             let polls = AtomicUsize::new(0);
             faults.fail_among(index, fault, move |request| {
-                let is_poll = ["INFO replication", "INFO memory", "DBSIZE"].contains(&request);
+                let is_poll = ["INFO default", "DBSIZE"].contains(&request);
                 !request.starts_with("REPLCONF ACK")
                     && (!is_poll || polls.fetch_add(1, Relaxed) < 9)
             });

@@ -1,9 +1,11 @@
 //! A backup that follows a deployment.
 
 use super::exactly_once::CLUSTER;
-use super::{Deployment, PASSWORD, expect};
+use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect};
 use crate::backup::files;
-use crate::support::backup::{follow, follow_command, restore, wait_for_archive};
+use crate::support::backup::{
+    at, backup, follow, follow_command, location, restore, wait_for_archive,
+};
 use rustix::process::Signal;
 use testkit::{Server, TestDir};
 
@@ -33,5 +35,23 @@ fn its_log_has_no_gap_when_all_servers_restart() {
         assert_eq!(files(&dir.file("backups/manifests")).len(), 1, "{}", follower.log());
         restore(&dir, target.port, &[], 0);
         assert_eq!(target.client().line("MGET first before between after"), "[0 1 2 3]");
+    }
+}
+
+#[test]
+fn its_users_and_settings_reach_all_servers_of_another_deployment() {
+    let (source, target) = (Deployment::start(3, ""), Deployment::start(4, TWO_SHARDS));
+    let (dir, mut client) = (TestDir::new(), connect(source.proxy(0)));
+    client.ok("ACL SETUSER app on >app-secret ~* +get");
+    client.ok("CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lfu");
+    backup(&["create", "--pass", PASSWORD, &at(source.first), &location(&dir)], 0);
+    expect(target.proxy(0), "DBSIZE", ":0");
+    let output = restore(&dir, target.first, &["--pass", PASSWORD], 0);
+    assert!(output.contains("omits 2 settings, unless you add --settings"), "{output}");
+    restore(&dir, target.first, &["--pass", PASSWORD, "--users", "--settings"], 0);
+    for server in &target.servers {
+        expect(server.port, "CONFIG GET maxmemory-policy", "allkeys-lfu");
+        expect(server.port, "CONFIG GET maxmemory", "maxmemory 0");
+        expect(server.port, "AUTH app app-secret", "OK");
     }
 }

@@ -268,21 +268,24 @@ impl Feed {
     fn poll(&mut self) -> Result<Info, Failure> {
         // Whatever arrives within this millisecond may be beyond the offset.
         let time = now() - 1;
-        let requests: [&[&[u8]]; 4] = [
-            &[b"INFO", b"replication"],
-            &[b"INFO", b"memory"],
-            &[b"DBSIZE"],
-            &[b"CLUSTER", b"NODES"],
-        ];
-        self.control.send_all(requests.into_iter().take(3 + usize::from(self.is_cluster)))?;
+        let requests: [&[&[u8]]; 3] =
+            [&[b"INFO", b"default"], &[b"DBSIZE"], &[b"CLUSTER", b"NODES"]];
+        self.control.send_all(requests.into_iter().take(2 + usize::from(self.is_cluster)))?;
         let info = Info(self.receive_text()?);
-        let memory = memory::in_use(&Info(self.receive_text()?));
+        let (memory, keys) = (memory::in_use(&info), info.databases().map(|db| db.keys).sum());
         self.receive_text()?;
         let is_same = self.replid.is_empty() || info.field("master_replid") == Some(&self.replid);
         let offset = info.number("master_repl_offset").filter(|_| is_same && !info.is_replica());
         let offset = offset.ok_or(Failure::Replaced)?;
-        let mut poll =
-            Poll { time, offset, slots: Slots::all(), primaries: 1, memory, ..Poll::default() };
+        let mut poll = Poll {
+            time,
+            offset,
+            slots: Slots::all(),
+            primaries: 1,
+            memory,
+            keys,
+            ..Poll::default()
+        };
         if self.is_cluster {
             let Member { node, others, .. } =
                 Member::read(&self.receive_text()?, &self.host).map_err(Failure::Other)?;

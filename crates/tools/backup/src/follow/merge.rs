@@ -42,6 +42,8 @@ pub(super) struct Poll {
     pub(super) primaries: usize,
     /// See [`memory::in_use`](crate::memory::in_use).
     pub(super) memory: u64,
+    /// The keys in all its databases at `offset`.
+    pub(super) keys: u64,
     /// It is the first of its connection, so the writes up to it may be old when they arrive.
     pub(super) is_first: bool,
 }
@@ -255,6 +257,12 @@ impl Stream {
             Flush::Waiting { arrival, scope } => Some((arrival, scope)),
             Flush::None | Flush::Released => None,
         }
+    }
+
+    /// How many keys the shard has at the cursor, if that is known.
+    pub(super) fn keys(&self) -> Option<u64> {
+        let Stream { cursor, poll, .. } = self;
+        (cursor.offset == poll.offset && cursor.slots == poll.slots).then_some(poll.keys)
     }
 
     fn has_slots(&self) -> bool {

@@ -1,7 +1,8 @@
 //! The thread that merges the feeds and writes the log, one generation after another.
 
-use super::merge::{self, Gap, Log};
+use super::merge::{self, Gap, Log, Stream};
 use super::shards::{Shard, Shards};
+use super::uploader::Uploader;
 use super::{ClockSetBack, Event, Follower, note, now};
 use crate::segment::Header;
 use crate::{Error, Result, clock, create};
@@ -24,7 +25,8 @@ const MAX_AHEAD_MS: u64 = 5000;
 pub(super) struct Writer<'w> {
     follower: &'w Follower,
     events: Receiver<Event>,
-    /// The last segment of the location.
+    uploader: Uploader,
+    /// The last segment, which the location may not have yet.
     last: Header,
     written_at: Instant,
     /// The segments that no `end` covers yet, with the latest time in each.
@@ -32,9 +34,14 @@ pub(super) struct Writer<'w> {
 }
 
 impl<'w> Writer<'w> {
-    pub(super) fn new(follower: &'w Follower, events: Receiver<Event>, last: Header) -> Self {
+    pub(super) fn new(
+        follower: &'w Follower,
+        events: Receiver<Event>,
+        uploader: Uploader,
+        last: Header,
+    ) -> Self {
         let (written_at, unconfirmed) = (Instant::now(), [(last.number, now())].into());
-        Writer { follower, events, last, written_at, unconfirmed }
+        Writer { follower, events, uploader, last, written_at, unconfirmed }
     }
 
     pub(super) fn run(&mut self) -> Result<Infallible> {
@@ -44,6 +51,7 @@ impl<'w> Writer<'w> {
         };
         loop {
             let gap = self.follow(shards)?;
+            self.uploader.flush()?;
             if self.follower.state().generation == 0 {
                 self.yield_to_other_writer()?;
             }
@@ -123,12 +131,15 @@ impl<'w> Writer<'w> {
             let end = merge::end(shards.streams(), &log).max(self.last.end);
             let has_news = log.body.count > 0 || end > self.last.end;
             let is_awaited = log.latest.max(self.follower.state().awaited) > self.last.end;
-            let interval = self.follower.intervals[usize::from(!is_awaited)];
+            // Fewer and larger segments let a slow location catch up.
+            let interval =
+                self.follower.intervals[usize::from(!is_awaited || !self.uploader.is_idle()?)];
             let is_due = self.written_at.elapsed() >= interval || merged.is_err();
             if has_news && is_due || log.body.bytes.len() >= SEGMENT_BYTES {
                 self.write(&shards, &mut log, end)?;
             }
-            let idle_until = if is_awaited || merged.is_err() { 0 } else { end };
+            let idle_until =
+                if !self.uploader.is_idle()? || is_awaited || merged.is_err() { 0 } else { end };
             self.publish(idle_until);
             if let Err(gap) = merged {
                 return Ok(gap);
@@ -144,7 +155,8 @@ impl<'w> Writer<'w> {
         self.follower.update(|state| {
             state.idle_until = idle_until;
             if state.restorable_generation == Some(self.last.generation) {
-                state.restorable_until = state.restorable_until.max(self.last.end).max(idle_until);
+                let stored = self.last.end.min(state.end);
+                state.restorable_until = state.restorable_until.max(stored).max(idle_until);
             }
         });
     }
@@ -195,20 +207,20 @@ impl<'w> Writer<'w> {
             latest: log.latest,
             uptime: self.follower.uptime(),
             memory: shards.streams().map(|stream| stream.poll.memory).sum(),
+            keys: shards.streams().map(Stream::keys).sum(),
+            recipients: self.follower.archive.keys.recipients(),
+            events: std::mem::take(&mut log.events),
             cursors: shards.streams().map(|stream| stream.cursor.clone()).collect(),
             transfers: log.transfers.clone(),
             ..self.last
         };
-        let (body, events) = (std::mem::take(&mut log.body), std::mem::take(&mut log.events));
+        let bytes = std::mem::take(&mut log.body).encode(&header, &self.follower.archive.keys);
+        let bytes = bytes.map_err(|error| Error::File("a new segment".into(), error))?;
         self.written_at = Instant::now();
-        self.follower.archive.add_segment(&header, &body, &events)?;
         self.unconfirmed.push_back((header.number, log.latest));
         let count = self.unconfirmed.iter().take_while(|(_, latest)| *latest <= end).count();
         let confirmed = self.unconfirmed.drain(..count).next_back().map(|(number, _)| number);
-        self.follower.update(|state| {
-            (state.generation, state.end) = (header.generation, state.end.max(end));
-            state.confirmed = confirmed.unwrap_or(state.confirmed);
-        });
+        self.uploader.send(header.clone(), confirmed, bytes)?;
         (self.last, log.number) = (header, log.number + 1);
         Ok(())
     }

@@ -3,6 +3,7 @@
 use super::checkpoints::{self, Checkpoint, Status};
 use super::promote;
 use super::replacement::{Confirmations, Source, TargetData};
+use crate::create::Scope;
 use crate::follow::{Follower, note};
 use crate::manifest::Manifest;
 use crate::primaries::{Primaries, Seed};
@@ -178,7 +179,7 @@ impl<'s> Standby<'s> {
             transaction.floor = *floor;
         }
         let next = positions.into_iter().cycle().take(SLOTS).collect();
-        Ok(Replay { next, pattern: None, is_cluster: primaries.is_cluster })
+        Ok(Replay { next, end: Vec::new(), pattern: None, is_cluster: primaries.is_cluster })
     }
 
     /// The proof holds for any snapshot that this generation of the log continues.
@@ -206,7 +207,7 @@ impl<'s> Standby<'s> {
         let manifest =
             match self.backup.take().filter(|backup| backup.generation == Some(generation)) {
                 Some(manifest) => manifest,
-                None => self.follower.snapshot()?.1,
+                None => self.follower.snapshot(Scope::Data)?.1,
             };
         let manifest = &*self.backup.insert(manifest);
         let (first, last) = manifest.positions();
@@ -226,10 +227,9 @@ impl<'s> Standby<'s> {
         self.has_diverged = false;
         let replay = Replay::after(manifest, None, primaries.is_cluster);
         let progress = Progress::new("Loading", manifest.keys());
-        manifest
-            .shards
-            .iter()
-            .try_for_each(|shard| replay.load((archive, shard), &mut session.target, &progress))?;
+        for shard in &manifest.shards {
+            replay.load((archive, shard), &mut session.target, &progress)?;
+        }
         for number in first.segment..=last.segment {
             archive.segment(number)?.for_each(|entry| {
                 replay.steps(entry, |step| match step {

@@ -1,6 +1,6 @@
 //! Reads everything that a restore will write, and finds out what that needs of the target.
 
-use super::{Restore, preflight};
+use super::{LogSummary, Restore, preflight};
 use crate::memory::Overhead;
 use crate::primaries::{Primaries, Primary};
 use crate::progress::Progress;
@@ -29,8 +29,9 @@ pub(super) struct Contents {
     pub(super) has_flushes: bool,
     /// The commands of the log.
     pub(super) writes: u64,
-    /// The log's last `end` before the wanted time.
-    pub(super) checked_until: u64,
+    /// The time and name of each of them that empties or replaces a database.
+    pub(super) events: Vec<(u64, String)>,
+    pub(super) log: LogSummary,
     /// For each primary of the target.
     pub(super) needs: Vec<Needs>,
 }
@@ -85,7 +86,7 @@ impl Contents {
             if needs_values {
                 part.read_snapshot(restore, shard, &owners, &progress)?;
             } else {
-                snapshot::check(&restore.archive, shard)?;
+                snapshot::check(restore.archive, shard)?;
                 progress.add(shard.keys);
                 (part.keys, part.highest_database) = (shard.keys, shard.database);
             }
@@ -123,6 +124,12 @@ impl Contents {
         let log = restore.steps(|entry, step| {
             self.writes += 1;
             self.highest_database = self.highest_database.max(replay::highest_database(entry));
+            if command::is_flush(entry.words) {
+                // A cluster has one from each shard.
+                let event = (entry.time, command::name(entry.words));
+                let is_new = self.events.last() != Some(&event);
+                self.events.extend(is_new.then_some(event));
+            }
             match step {
                 Step::Write { key, raw } => self.add_command(owners, key, raw)?,
                 Step::Swap => self.add_command(owners, b"", entry.raw)?,
@@ -131,7 +138,6 @@ impl Contents {
             }
             Ok(())
         })?;
-        self.checked_until = log.checked_until;
         // Writes may replace each other. They have added no more than the source has grown by.
         let written: u64 = self.needs.iter().map(|needs| needs.memory).sum();
         let growth =
@@ -141,6 +147,7 @@ impl Contents {
                 needs.memory = (needs.memory as f64 * growth as f64 / written as f64) as u64;
             }
         }
+        self.log = log;
         Ok(())
     }
 
@@ -164,7 +171,7 @@ impl Contents {
     ) -> Result<()> {
         // A later write may renew a key that has expired.
         let now = if matches!(restore.log, Continuation::Until(_)) { 0 } else { clock::system() };
-        snapshot::read(&restore.archive, shard, progress, |record| {
+        snapshot::read(restore.archive, shard, progress, |record| {
             match record {
                 Record::Key(read, value) if restore.replay.is_wanted(read.key) => {
                     self.keys += 1;

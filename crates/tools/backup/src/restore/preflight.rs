@@ -116,7 +116,7 @@ fn check_each_key(restore: &Restore, owners: &Owners, checks: &mut [Check]) -> R
     };
     let progress = Progress::new("Checking", restore.manifest.keys());
     for shard in &restore.manifest.shards {
-        snapshot::read(&restore.archive, shard, &progress, |record| match record {
+        snapshot::read(restore.archive, shard, &progress, |record| match record {
             Record::Key(read, _) if restore.replay.is_wanted(read.key) => check_key(read.key),
             _ => Ok(()),
         })?;

@@ -1,0 +1,94 @@
+//! An S3 store that is slow, down or careless.
+
+use super::{Site, files};
+use crate::support::backup::{at, metric, wait_for_archive};
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use testkit::bucket::{Bucket, LOCATION};
+use testkit::{Outcome, Process, holdfast_command, ports, wait_until};
+
+fn start() -> (Site, Arc<Bucket>) {
+    let site = Site::new();
+    let bucket = Bucket::start(site.dir.file("backups")).expect("a store");
+    (site, bucket)
+}
+
+fn command(bucket: &Bucket, words: &[&str]) -> Command {
+    let mut command = holdfast_command(&[&["backup"], words].concat());
+    bucket.configure(&mut command);
+    command
+}
+
+fn follow(site: &Site, bucket: &Bucket, more: &[&str]) -> Process {
+    let source = at(site.source.port);
+    let words = [&["create", "--follow", &source, LOCATION], more].concat();
+    let mut follower = site.dir.spawn(command(bucket, &words));
+    follower.wait_for_log("Saved").expect("a snapshot");
+    follower
+}
+
+#[test]
+fn the_log_outlasts_an_outage_that_the_backlog_would_not() {
+    let ((site, bucket), port) = (start(), ports::reserve());
+    let mut follower = follow(&site, &bucket, &["--metrics", &at(port)]);
+    assert!(!follower.log().contains("If-None-Match"), "{}", follower.log());
+    bucket.is_down.store(true, Relaxed);
+    site.increment();
+    follower.wait_for_log("kept in TMPDIR").expect("a failed upload");
+    let mut client = site.source.client();
+    client.lines(&[
+        "CONFIG SET repl-backlog-size 16384",
+        "CONFIG SET client-output-buffer-limit \"replica 8mb 0 0\"",
+    ]);
+    for _ in 0..30 {
+        client.call(&["SET", "large", &"v".repeat(1 << 20)]);
+        site.increment();
+        wait_until("the backup has read it", || {
+            client.info("mem_total_replication_buffers").parse::<u64>().expect("a size") < 1 << 19
+        });
+    }
+    wait_until("the lag shows the outage", || metric(port, "holdfast_backup_lag_seconds") > 2.0);
+    // The first attempt afterwards succeeds without a reply, so the second finds its own file.
+    bucket.unanswered_puts.store(1, Relaxed);
+    bucket.is_down.store(false, Relaxed);
+    wait_for_archive(&site.dir);
+    assert!(!follower.log().contains("gap"), "{}", follower.log());
+    site.assert_restorable();
+}
+
+#[test]
+fn a_restore_reads_ahead_and_outlasts_throttling() {
+    let (site, bucket) = start();
+    let mut follower = follow(&site, &bucket, &[]);
+    wait_until("many segments", || {
+        site.increment();
+        files(&site.dir.file("backups/log")).len() > 12
+    });
+    wait_for_archive(&site.dir);
+    follower.kill();
+    bucket.latency.store(200, Relaxed);
+    let mut restore =
+        site.dir.spawn(command(&bucket, &["restore", LOCATION, &at(site.target.port)]));
+    wait_until("concurrent requests", || bucket.concurrency.load(Relaxed) >= 8);
+    assert!(restore.wait().success(), "{}", restore.log());
+    let [expected, restored] = site.counts();
+    assert_eq!(restored, expected);
+
+    bucket.concurrency.store(0, Relaxed);
+    let mut list = site.dir.spawn(command(&bucket, &["list", LOCATION]));
+    wait_until("its first request", || bucket.concurrency.swap(0, Relaxed) > 0);
+    wait_until("its second request", || bucket.concurrency.swap(0, Relaxed) > 0);
+    // That is more than the ten retries which are allowed before the first reply.
+    bucket.throttled.store(12, Relaxed);
+    assert!(list.wait().success(), "{}", list.log());
+    bucket.is_down.store(true, Relaxed);
+    Outcome::of(&mut command(&bucket, &["list", LOCATION])).assert_code(1);
+}
+
+#[test]
+fn a_store_that_ignores_conditional_writes_is_reported() {
+    let (site, bucket) = start();
+    bucket.overwrites.store(true, Relaxed);
+    assert!(follow(&site, &bucket, &[]).log().contains("the store ignores If-None-Match"));
+}

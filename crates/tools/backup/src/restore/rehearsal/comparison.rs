@@ -1,0 +1,157 @@
+//! Compares each key of a backup's snapshots with the temporary server, by DEBUG DIGEST-VALUE.
+
+use crate::manifest::Manifest;
+use crate::primaries::Primaries;
+use crate::progress::Progress;
+use crate::restore::Restore;
+use crate::snapshot::{self, Record, Value};
+use crate::{Error, Result};
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
+use std::sync::{Mutex, PoisonError};
+use store::digest::Digest;
+use store::rdb::KeyRead;
+use transfer::target::Target;
+
+/// The most keys, and bytes of their names, that one request asks for.
+const BATCH: usize = 1000;
+const BATCH_BYTES: usize = 1 << 20;
+/// Holds a value that is too large for this process to decode, while the server digests it.
+const SCRATCH_KEY: &[u8] = b"holdfast-mirror:rehearsal";
+
+/// What the server has, and what the source had.
+#[derive(Default)]
+pub(super) struct Check {
+    pub(super) name: String,
+    pub(super) keys: u64,
+    pub(super) expected_keys: u64,
+    /// The server's digest and the source's, if that is known.
+    pub(super) digests: Option<[u128; 2]>,
+    /// The database and name of the first key that differs.
+    pub(super) difference: Option<String>,
+}
+
+struct Comparison<'c> {
+    target: &'c mut Target,
+    check: Check,
+    database: u32,
+    /// Keys of that database, with the digests that their values must have.
+    batch: Vec<(Vec<u8>, String)>,
+    batch_bytes: usize,
+}
+
+pub(super) fn compare(
+    name: String,
+    (restore, manifest): (&Restore, &Manifest),
+    primaries: &Primaries,
+    target: &mut Target,
+) -> Result<Check> {
+    target.flush().map_err(Error::Server)?;
+    let (keys, _) = restore.count_keys(primaries)?;
+    let check = Check { name, keys, digests: Some([0; 2]), ..Check::default() };
+    let comparison = Comparison { target, check, database: 0, batch: Vec::new(), batch_bytes: 0 };
+    let (comparison, progress) =
+        (Mutex::new(comparison), Progress::new("Comparing", manifest.keys()));
+    // One shard at a time, because they share the connection.
+    progress.each(&manifest.shards, |shard| {
+        let mut comparison = comparison.lock().unwrap_or_else(PoisonError::into_inner);
+        snapshot::read(restore.archive, shard, &progress, |record| match record {
+            Record::Key(read, value) if restore.replay.is_wanted(read.key) => {
+                comparison.add(read, value).map_err(Error::Server)
+            }
+            _ => Ok(()),
+        })?;
+        comparison.flush().map_err(Error::Server)
+    })?;
+    Ok(comparison.into_inner().unwrap_or_else(PoisonError::into_inner).check)
+}
+
+type Outcome<T> = std::result::Result<T, String>;
+
+impl Comparison<'_> {
+    fn add(&mut self, read: &KeyRead, value: Value) -> Outcome<()> {
+        if read.db != self.database || self.batch.len() == BATCH || self.batch_bytes > BATCH_BYTES {
+            self.flush()?;
+            self.database = read.db;
+        }
+        let digest = match value {
+            Value::Decoded(view) => Digest::of_view(view, read.expires.is_some()).to_string(),
+            Value::Payload(payload) => {
+                self.target.set_payload((read.db, SCRATCH_KEY), payload, read.expires)?;
+                let digest = digests(self.target, read.db, [SCRATCH_KEY].into_iter())?.concat();
+                self.target.owner("").query_text(&[b"UNLINK", SCRATCH_KEY])?;
+                digest
+            }
+        };
+        self.batch.push((read.key.to_vec(), digest));
+        self.batch_bytes += read.key.len();
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Outcome<()> {
+        let (batch, database) = (std::mem::take(&mut self.batch), self.database);
+        let found = digests(self.target, database, batch.iter().map(|(key, _)| &key[..]))?;
+        let sums = self.check.digests.get_or_insert_default();
+        for ((key, expected), found) in batch.iter().zip(&found) {
+            for (sum, digest) in sums.iter_mut().zip([found, expected]) {
+                let hash = Sha256::new_with_prefix(database.to_be_bytes()).chain_update(digest);
+                let hash = hash.chain_update(key).finalize();
+                *sum ^= hash[..16].iter().fold(0, |all, byte| all << 8 | u128::from(*byte));
+            }
+            if found != expected && self.check.difference.is_none() {
+                self.check.difference =
+                    Some(format!("'{}' in database {database}", key.escape_ascii()));
+            }
+        }
+        self.check.expected_keys += batch.len() as u64;
+        self.batch_bytes = 0;
+        Ok(())
+    }
+}
+
+/// The server's digests of these keys' values.
+fn digests<'k>(
+    target: &mut Target,
+    database: u32,
+    keys: impl Iterator<Item = &'k [u8]>,
+) -> Outcome<Vec<String>> {
+    target.check_database(database)?;
+    let words = Vec::from_iter([&b"DEBUG"[..], b"DIGEST-VALUE"].into_iter().chain(keys));
+    if words.len() == 2 {
+        return Ok(Vec::new());
+    }
+    let server = target.owner("");
+    let reply = server.call(&words)?;
+    let digests = Vec::from_iter(reply.items().iter().filter_map(client::reply::text));
+    if digests.len() != words.len() - 2 {
+        return Err(server.error_text("its reply to DEBUG DIGEST-VALUE is incomplete"));
+    }
+    Ok(digests)
+}
+
+impl Check {
+    pub(super) fn is_ok(&self) -> bool {
+        self.keys == self.expected_keys && self.difference.is_none()
+    }
+
+    fn digest(&self, index: usize) -> Option<String> {
+        self.digests.map(|digests| format!("{:032x}", digests[index]))
+    }
+
+    pub(super) fn row(&self) -> [String; 4] {
+        let result = match &self.difference {
+            Some(key) => format!("FAILED: the key {key} differs from the source's"),
+            None if !self.is_ok() => format!("FAILED: the source had {}", self.expected_keys),
+            None => "ok".into(),
+        };
+        [self.name.clone(), self.keys.to_string(), self.digest(0).unwrap_or("-".into()), result]
+    }
+
+    pub(super) fn to_json(&self) -> serde_json::Value {
+        json!({
+            "name": self.name, "ok": self.is_ok(),
+            "keys": self.keys, "source_keys": self.expected_keys,
+            "digest": self.digest(0), "source_digest": self.digest(1),
+        })
+    }
+}

@@ -1,0 +1,250 @@
+//! Saves and restores the ACL users, and the directives that a deployment has as settings.
+//!
+//! The file has the commands that create them: ACL SETUSER and CONFIG SET.
+
+use super::archive::Archive;
+use super::manifest::{Manifest, SavedSettings, hex};
+use super::primaries::{Primaries, Primary};
+use super::{Error, Result, command};
+use client::reply::field;
+use client::table::plural;
+use client::{Code, Connector, ErrorReply};
+use object_storage::SpillBuffer;
+use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
+use std::io::{self, Read, Write};
+use transfer::peer::Peer;
+use wire::value::Value;
+
+/// It depends on the target's hosts and shards, and a lower value would evict restored keys.
+const UNRESTORED_DIRECTIVE: &[u8] = b"maxmemory";
+
+/// What a restore is to take from that file.
+#[derive(clap::Args, Clone, Copy, Default)]
+#[command(about = None, long_about = None)]
+pub(super) struct Wanted {
+    /// Also create the backup's ACL users that the target lacks
+    #[arg(long)]
+    users: bool,
+    /// Also apply the directives that were set for the whole source deployment
+    #[arg(long)]
+    settings: bool,
+}
+
+/// The commands that a restore sends.
+#[derive(Default)]
+pub(super) struct Settings(Vec<Vec<Vec<u8>>>);
+
+/// The elements of a reply. `None` if the user may not send the request, or the server lacks it.
+fn list(server: &mut Peer, words: &[&str]) -> Result<Option<Vec<Value>>> {
+    let reply = server.call(words).map_err(Error::Server)?;
+    match ErrorReply::of(&reply) {
+        None => Ok(Some(reply.items().to_vec())),
+        Some(error) if matches!(error.code(), Code::NoPerm | Code::UnknownCommand) => Ok(None),
+        Some(error) => Err(Error::Server(server.error_text(error))),
+    }
+}
+
+pub(super) fn save(
+    (primary, connector): (&Primary, &Connector),
+    archive: &Archive,
+    id: &str,
+) -> Result<SavedSettings> {
+    let mut server = Peer::open(&primary.endpoint, connector).map_err(Error::Server)?;
+    let mut commands = SpillBuffer::default();
+    let users = list(&mut server, &["ACL", "LIST"])?;
+    for line in users.iter().flatten().filter_map(Value::as_bytes) {
+        // The first word is `user`. ACL SETUSER joins the words of a selector again.
+        let rules = line.split(|byte| *byte == b' ').skip(1).filter(|word| !word.is_empty());
+        let words = Vec::from_iter([&b"ACL"[..], b"SETUSER"].into_iter().chain(rules));
+        command::put(&words, &mut commands);
+    }
+    let entries = match primary.reading.info.field("deployment_settings") {
+        Some(_) => list(&mut server, &["DEPLOYMENT", "SETTINGS", "LIST"])?,
+        None => Some(Vec::new()),
+    };
+    let mut directives = 0;
+    // A file that has changed since overrides a setting.
+    let is_in_force = |entry: &&Value| field(entry, "source").as_deref() != Some("file");
+    for entry in entries.iter().flatten().filter(is_in_force) {
+        if let Some((name, value)) = field(entry, "directive").zip(field(entry, "value")) {
+            command::put(&["CONFIG", "SET", &name, &value], &mut commands);
+            directives += 1;
+        }
+    }
+    let file = archive.settings_file(id);
+    let encrypted = archive.keys.encrypt(Vec::new()).and_then(|mut writer| {
+        writer.write_all(&commands)?;
+        writer.finish()
+    });
+    let bytes = encrypted.map_err(|error| archive.error(&file, error))?;
+    let sha256 = hex(Sha256::new_with_prefix(&bytes));
+    archive.put(&file, bytes)?;
+    let users = users.map(|users| users.len() as u64);
+    Ok(SavedSettings { file, sha256, users, directives: entries.map(|_| directives) })
+}
+
+/// A further sentence about what a new backup lacks.
+pub(super) fn omission(saved: &SavedSettings) -> Option<&'static str> {
+    match (saved.users, saved.directives) {
+        (None, _) => Some(" The users were not saved, because that needs the command ACL LIST."),
+        (_, None) => Some(" The settings were not saved: that needs DEPLOYMENT SETTINGS LIST."),
+        _ => None,
+    }
+}
+
+fn read_stored(archive: &Archive, saved: &SavedSettings) -> Result<Vec<u8>> {
+    let bytes = archive.read_small(&saved.file)?;
+    if hex(Sha256::new_with_prefix(&bytes)) != saved.sha256 {
+        let why = io::Error::other("it differs from the manifest's checksum");
+        return Err(archive.error(&saved.file, why));
+    }
+    Ok(bytes)
+}
+
+pub(super) fn verify(archive: &Archive, manifest: &Manifest) -> Result<()> {
+    manifest.settings.iter().try_for_each(|saved| read_stored(archive, saved).map(drop))
+}
+
+impl Wanted {
+    /// The plan's sentences about the users and the settings.
+    pub(super) fn describe(self, manifest: &Manifest) -> String {
+        let saved = manifest.settings.as_ref();
+        let users = match saved.and_then(|saved| saved.users) {
+            None => "The backup has no users.".into(),
+            Some(count) if self.users => {
+                format!(
+                    "Of its {}, those that the target lacks are created.",
+                    plural(count, "user")
+                )
+            }
+            Some(count) => format!("It omits {}, unless you add --users.", plural(count, "user")),
+        };
+        let settings = match saved.and_then(|saved| saved.directives) {
+            None => " The backup has no settings.".into(),
+            Some(0) => String::new(),
+            Some(count) if self.settings => format!(" It applies {}.", plural(count, "setting")),
+            Some(count) => {
+                format!(" It omits {}, unless you add --settings.", plural(count, "setting"))
+            }
+        };
+        users + &settings
+    }
+}
+
+impl Settings {
+    /// Reads the commands that are wanted. Fails if the backup lacks them.
+    pub(super) fn read(archive: &Archive, manifest: &Manifest, wanted: Wanted) -> Result<Self> {
+        if !wanted.users && !wanted.settings {
+            return Ok(Settings::default());
+        }
+        let has_wanted = |saved: &&SavedSettings| {
+            (saved.users.is_some() || !wanted.users)
+                && (saved.directives.is_some() || !wanted.settings)
+        };
+        let Some(saved) = manifest.settings.as_ref().filter(has_wanted) else {
+            return Err(Error::refused(
+                "the backup lacks its users or its settings. Omit --users and --settings",
+            ));
+        };
+        let (stored, mut bytes) = (read_stored(archive, saved)?, Vec::new());
+        let file = archive.keys.decrypt(&stored[..], manifest.recipients());
+        let read = file.and_then(|mut file| file.read_to_end(&mut bytes));
+        read.map_err(|error| archive.error(&saved.file, error))?;
+        let (mut rest, mut words, mut commands) = (&bytes[..], Vec::new(), Vec::new());
+        while let Some(len) = command::parse(rest, &mut words)? {
+            let is_wanted = match words[..] {
+                [b"ACL", b"SETUSER", _, ..] => wanted.users,
+                [b"CONFIG", b"SET", _, _] => wanted.settings,
+                _ => false,
+            };
+            commands.extend(is_wanted.then(|| words.iter().map(|word| word.to_vec()).collect()));
+            rest = &rest[len..];
+        }
+        Ok(Settings(commands))
+    }
+
+    /// Connects to the servers that have to get the commands: one of a deployment, or else all.
+    fn connect(&self, target: &Primaries, connector: &Connector) -> Result<Vec<Peer>> {
+        let open = |endpoint: &_| Peer::open(endpoint, connector).map_err(Error::Server);
+        if self.0.is_empty() {
+            return Ok(Vec::new());
+        } else if shares_settings(target) {
+            let mut server = open(&target.all[0].endpoint)?;
+            server.query_text(&["DEPLOYMENT", "PROXIED"]).map_err(Error::Server)?;
+            return Ok(vec![server]);
+        }
+        let servers = target.deployment.serving().flat_map(survey::Shard::servers);
+        servers.map(|index| open(&target.deployment.nodes[index].endpoint())).collect()
+    }
+
+    /// Fails unless every server can be reached, and would run the commands.
+    pub(super) fn check(&self, target: &Primaries, connector: &Connector) -> Result<()> {
+        let probes: [&[&str]; 3] = [
+            &["ACL", "USERS"],
+            &["ACL", "SETUSER", "holdfast-probe", "invalid-rule"],
+            &["CONFIG", "SET", "invalid-directive", "1"],
+        ];
+        let is_needed =
+            |probe: &&&[&str]| self.0.iter().any(|words| words[0] == probe[0].as_bytes());
+        for mut server in self.connect(target, connector)? {
+            for probe in probes.iter().filter(is_needed) {
+                let reply = ErrorReply::of(&server.call(probe).map_err(Error::Server)?);
+                if reply.is_some_and(|it| matches!(it.code(), Code::NoPerm | Code::UnknownCommand))
+                {
+                    let why = format!("it does not accept {} {}", probe[0], probe[1]);
+                    return Err(Error::Refused(server.error_text(why) + ". Nothing was changed"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the commands, and goes on after one that is rejected.
+    pub(super) fn apply(&self, target: &Primaries, connector: &Connector) -> Result<()> {
+        let (mut kept, mut failures) = (BTreeSet::new(), 0);
+        for mut server in self.connect(target, connector)? {
+            let has_users = self.0.iter().any(|words| words[0] == b"ACL");
+            let existing = if has_users { list(&mut server, &["ACL", "USERS"])? } else { None };
+            for words in &self.0 {
+                let (kind, name) =
+                    (if words[0] == b"ACL" { "user" } else { "directive" }, &words[2]);
+                // A changed password could lock out this command, or the servers themselves.
+                let is_kept = match kind {
+                    "user" => existing.iter().flatten().any(|user| user.as_bytes() == Some(name)),
+                    _ => name == UNRESTORED_DIRECTIVE,
+                };
+                let name = format!("{kind} {}", name.escape_ascii());
+                if is_kept {
+                    kept.insert(name);
+                } else if let Some(error) =
+                    ErrorReply::of(&server.call(words).map_err(Error::Server)?)
+                {
+                    println!(
+                        "{}",
+                        server.error_text(format_args!("the {name} has failed: {error}"))
+                    );
+                    failures += 1;
+                }
+            }
+        }
+        if !kept.is_empty() {
+            println!("The target keeps its own {}.", Vec::from_iter(kept).join(", "));
+        }
+        if failures > 0 {
+            let commands = plural(failures, "command");
+            return Err(Error::Server(format!(
+                "the target has rejected {commands}. It has all data"
+            )));
+        } else if !self.0.is_empty() && !shares_settings(target) {
+            println!(
+                "To keep the users and settings, run ACL SAVE or CONFIG REWRITE on each server."
+            );
+        }
+        Ok(())
+    }
+}
+
+fn shares_settings(target: &Primaries) -> bool {
+    target.all[0].reading.info.field("deployment_settings").is_some()
+}
