@@ -1,5 +1,5 @@
-//! An S3 store on loopback that keeps its objects in a directory, and can be slow, down or careless.
-//! It ignores signatures, and has one bucket.
+//! An S3 store on loopback that keeps its objects in a directory, and can be slow, down or
+//! careless. It ignores signatures, and has one bucket.
 
 use std::fs;
 use std::io::{self, BufRead, BufReader, Write};
@@ -7,21 +7,23 @@ use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, OnceLock};
 
 /// The location of the directory's files, for `holdfast backup`.
 pub const LOCATION: &str = "s3://bucket";
 /// The most objects in one page of a listing, as in S3.
 const PAGE: usize = 1000;
 
+/// It gets the store, and the name of the request's object.
+pub type Hook = Box<dyn Fn(&Bucket, &str) + Send + Sync>;
+
 /// The store. It serves until the process ends.
 #[derive(Default)]
 pub struct Bucket {
     root: PathBuf,
     port: u16,
-    /// Each request waits for this many milliseconds.
-    pub latency: AtomicU64,
+    /// Runs before each request, and may delay it.
+    pub hook: OnceLock<Hook>,
     /// It closes the connection of each request, without a reply.
     pub is_down: AtomicBool,
     /// It carries out this many further PUT requests without a reply.
@@ -30,9 +32,6 @@ pub struct Bucket {
     pub throttled: AtomicU64,
     /// It ignores `If-None-Match`.
     pub overwrites: AtomicBool,
-    /// The most requests that have been waiting at one time.
-    pub concurrency: AtomicU64,
-    waiting: AtomicU64,
     /// The names of all objects as of the first page of the last listing.
     names: Mutex<Vec<String>>,
 }
@@ -111,9 +110,9 @@ impl Bucket {
         let mut input = BufReader::new(stream);
         loop {
             let request = Request::read(&mut input)?;
-            self.concurrency.fetch_max(self.waiting.fetch_add(1, Relaxed) + 1, Relaxed);
-            std::thread::sleep(Duration::from_millis(self.latency.load(Relaxed)));
-            self.waiting.fetch_sub(1, Relaxed);
+            if let Some(hook) = self.hook.get() {
+                hook(self, &request.key);
+            }
             if self.is_down.load(Relaxed) {
                 return Ok(());
             }

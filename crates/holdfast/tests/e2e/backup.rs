@@ -180,7 +180,7 @@ fn a_damaged_backup_is_found_before_the_target_is_changed() {
     populate(server.port);
     backup(&["create", &address, &location], 0);
     server.client().ok("SET later 1");
-    let [manifest, snapshot] = &files(&dir.file("backups"))[..] else { panic!("two files") };
+    let [manifest, _, snapshot] = &files(&dir.file("backups"))[..] else { panic!("three files") };
     let (text, bytes) =
         (fs::read_to_string(manifest).expect("text"), fs::read(snapshot).expect("bytes"));
     let mut flipped = bytes.clone();
@@ -193,7 +193,7 @@ fn a_damaged_backup_is_found_before_the_target_is_changed() {
         (manifest, Some(text.replace("16383", "100").into()), "wrong checksum"),
         (
             manifest,
-            Some(text.replace("\"format\": 1", "\"format\": 2").into()),
+            Some(text.replace("\"format\": 1", "\"format\": 3").into()),
             "Use a newer Holdfast",
         ),
     ] {

@@ -208,6 +208,7 @@ fn the_first_format_is_restored() {
     backup(&["restore", "--time", &before_first_event(fixture), fixture, &at(server.port)], 0);
     populate(expected.port);
     assert_eq!(contents(server.port), contents(expected.port));
+    assert!(backup(&["rehearse", fixture], 0).contains("Not checked: the number of keys"));
 }
 
 /// The log's last bytes are a message, which no file has. Later, the log lacks the last writes.

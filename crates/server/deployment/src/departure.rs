@@ -26,12 +26,11 @@ impl Need {
             return None;
         }
         let primaries = members.iter().copied().chain([own]).filter(|node| !node.slots.is_empty());
-        let lacks_copy = |primary: &Report| {
-            let is_copy = |node: &Report| {
-                let is_listed = primary.copies.contains(&node.node) && node.is_in_sync;
-                node.run == primary.run || node.shard == primary.shard && is_listed
-            };
-            is_copy(own) && !staying.iter().any(|peer| is_copy(peer))
+        // A primary that has just gone may have no successor yet.
+        let primary = primaries.clone().find(|node| node.shard == own.shard);
+        let is_copy = |node: &Report| {
+            let is_listed = primary.unwrap_or(own).copies.contains(&node.node) && node.is_in_sync;
+            node.shard == own.shard && (is_listed || !node.slots.is_empty())
         };
         let lacks_witness = |primary: &Report| {
             let stays = |named: &&WitnessRef| staying.iter().any(|it| it.witness == Some(named.id));
@@ -40,7 +39,7 @@ impl Need {
                 && 2 * primary.witnesses.iter().filter(stays).count() <= primary.witnesses.len()
                 || own.is_retained && primary.is_changing_witnesses
         };
-        if primaries.clone().any(lacks_copy) {
+        if is_copy(own) && !staying.iter().any(|peer| is_copy(peer)) {
             Some(Need::Copy)
         } else {
             primaries.clone().any(lacks_witness).then_some(Need::Witness)

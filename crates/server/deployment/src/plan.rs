@@ -64,6 +64,7 @@ fn plan(seen: &Observation<'_>) -> Planned {
     exchange::proceed(seen, &layout)?;
     copies::repair(&layout)?;
     copies::relieve_small_primaries(&layout)?;
+    witnesses::check_successors(seen)?;
     if Rule::Healthy.applies() {
         check_health(seen, &layout)?;
     }

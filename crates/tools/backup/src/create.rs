@@ -80,12 +80,12 @@ pub(super) fn check_encryption(archive: &Archive) -> Result<()> {
     if !archive.keys.recipients().is_empty() {
         return Ok(());
     }
-    match archive.newest_manifest(|_| true)? {
-        Some(newest) if !newest.recipients().is_empty() => Err(Error::Refused(format!(
+    match archive.newest_manifest(|manifest| !manifest.recipients().is_empty())? {
+        Some(newest) => Err(Error::Refused(format!(
             "this location has encrypted backups. Add --recipient {}, or choose another location",
             newest.recipients()[0].escape_debug()
         ))),
-        _ => Ok(()),
+        None => Ok(()),
     }
 }
 
@@ -100,14 +100,17 @@ pub(super) fn attempt(
     let primaries = seed.primaries()?;
     check_source(archive, &primaries.name)?;
     let id = archive.new_id()?;
-    let confirmed = save(seed, &primaries, (archive, &id), locator).and_then(|manifest| {
-        let Some(mut manifest) = manifest else { return Ok(None) };
-        if scope == Scope::DataAndSettings {
-            let source = (&primaries.all[0], &seed.access.servers);
-            manifest.settings = Some(settings::save(source, archive, &id)?);
-        }
+    let make = || {
+        // First, so that a failure wastes no snapshot.
+        let source = (&primaries.all[0], &seed.access.servers);
+        let settings =
+            (scope == Scope::DataAndSettings).then(|| settings::save(source, archive, &id));
+        let settings = settings.transpose()?;
+        let Some(saved) = save(seed, &primaries, (archive, &id), locator)? else { return Ok(None) };
+        let mut manifest = Manifest { settings, ..saved };
         Ok(confirm(&mut manifest)?.then_some(manifest))
-    });
+    };
+    let confirmed: Result<_> = make();
     match &confirmed {
         // If this fails, the store may still have the manifest, so the snapshots stay.
         Ok(Some(manifest)) => archive.add(&id, manifest)?,

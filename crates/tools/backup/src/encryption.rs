@@ -55,6 +55,9 @@ fn read_keys<K>(
     parse: impl Fn(&str) -> std::result::Result<K, &'static str>,
 ) -> Result<Vec<K>> {
     let (name, mut bytes) = (path.display().to_string(), Vec::new());
+    if name.to_ascii_uppercase().contains(SECRET_PREFIX) {
+        return Err(Error::refused("expected the name of a file, and not a secret key"));
+    }
     let file = std::fs::File::open(path);
     let read = file.and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes));
     read.map_err(|error| Error::File(name.clone(), error))?;

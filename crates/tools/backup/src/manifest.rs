@@ -166,7 +166,8 @@ impl Manifest {
     pub(super) fn to_json(&self) -> Value {
         let shards: Value = self.shards.iter().map(Shard::to_json).collect();
         let log = self.log.map(|log| json!({ "id": log.id, "end": log.end, "uptime": log.uptime }));
-        let settings = self.settings.as_ref().map(|SavedSettings { file, sha256, users, directives }| {
+        let settings = self.settings.as_ref().map(|settings| {
+            let SavedSettings { file, sha256, users, directives } = settings;
             json!({ "file": file, "sha256": sha256, "users": users, "directives": directives })
         });
         json!({

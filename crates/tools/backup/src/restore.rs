@@ -126,10 +126,6 @@ struct LogSummary {
 }
 
 impl Selection {
-    fn open(&self, location: &Location) -> Result<Archive> {
-        Archive::open(&location.location, false, self.identities.load()?)
-    }
-
     fn choose(&self, archive: &Archive) -> Result<Choice> {
         let (id, time) = (self.backup.as_deref(), self.time);
         let choice =
@@ -142,7 +138,7 @@ impl Selection {
 pub(super) fn run(
     Options { location, target, selection, changes: options }: &Options,
 ) -> Result<()> {
-    let archive = &selection.open(location)?;
+    let archive = &Archive::open(&location.location, false, selection.identities.load()?)?;
     let Choice { manifest, log } = selection.choose(archive)?;
     let settings = Settings::read(archive, &manifest, options.wanted)?;
     let seed = Seed::new(target)?;
@@ -161,7 +157,8 @@ pub(super) fn run(
     }
     // That may have taken long, and so may the operator's answer.
     let target = restore.survey_again(&seed, &first)?;
-    let warnings = preflight::check(&restore, &contents, &target)?;
+    let mut warnings = preflight::check(&restore, &contents, &target)?;
+    warnings.extend(timeline::gap_warning(archive, &restore.manifest)?);
     settings.check(&target, connector)?;
     restore.print_plan(&contents, &target);
     for warning in &warnings {
@@ -291,8 +288,9 @@ impl Restore<'_> {
                 .all(|cursor| self.manifest.shards.iter().any(|shard| shard.slots == cursor.slots));
             let is_replayed =
                 header.latest <= until && header.number >= self.manifest.positions().1.segment;
-            if header.keys.is_some() && is_replayed && !has_migrated && header.transfers.is_empty()
-            {
+            if has_migrated {
+                summary.counted = None;
+            } else if header.keys.is_some() && is_replayed {
                 summary.counted = Some(header.clone());
             }
             segment.for_each(|entry| {

@@ -35,14 +35,10 @@ pub(super) struct Wanted {
 #[derive(Default)]
 pub(super) struct Settings(Vec<Vec<Vec<u8>>>);
 
-/// The elements of a reply. `None` if the user may not send the request, or the server lacks it.
+/// The elements of a reply. `None` if the server refuses the request, which must not fail a backup.
 fn list(server: &mut Peer, words: &[&str]) -> Result<Option<Vec<Value>>> {
     let reply = server.call(words).map_err(Error::Server)?;
-    match ErrorReply::of(&reply) {
-        None => Ok(Some(reply.items().to_vec())),
-        Some(error) if matches!(error.code(), Code::NoPerm | Code::UnknownCommand) => Ok(None),
-        Some(error) => Err(Error::Server(server.error_text(error))),
-    }
+    Ok(ErrorReply::of(&reply).is_none().then(|| reply.items().to_vec()))
 }
 
 pub(super) fn save(
@@ -87,8 +83,8 @@ pub(super) fn save(
 /// A further sentence about what a new backup lacks.
 pub(super) fn omission(saved: &SavedSettings) -> Option<&'static str> {
     match (saved.users, saved.directives) {
-        (None, _) => Some(" The users were not saved, because that needs the command ACL LIST."),
-        (_, None) => Some(" The settings were not saved: that needs DEPLOYMENT SETTINGS LIST."),
+        (None, _) => Some(" The users were not saved, because the server refuses ACL LIST."),
+        (_, None) => Some(" The settings were not saved: the server refuses DEPLOYMENT SETTINGS."),
         _ => None,
     }
 }
@@ -102,8 +98,15 @@ fn read_stored(archive: &Archive, saved: &SavedSettings) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// Checks the file's checksum, and its commands if it can be decrypted.
 pub(super) fn verify(archive: &Archive, manifest: &Manifest) -> Result<()> {
-    manifest.settings.iter().try_for_each(|saved| read_stored(archive, saved).map(drop))
+    match &manifest.settings {
+        None => Ok(()),
+        Some(saved) if archive.keys.is_locked_out(manifest.recipients()) => {
+            read_stored(archive, saved).map(drop)
+        }
+        Some(saved) => Settings::parse(archive, saved, manifest.recipients()).map(drop),
+    }
 }
 
 impl Wanted {
@@ -123,7 +126,9 @@ impl Wanted {
         let settings = match saved.and_then(|saved| saved.directives) {
             None => " The backup has no settings.".into(),
             Some(0) => String::new(),
-            Some(count) if self.settings => format!(" It applies {}.", plural(count, "setting")),
+            Some(count) if self.settings => {
+                format!(" It applies {}, but never maxmemory.", plural(count, "setting"))
+            }
             Some(count) => {
                 format!(" It omits {}, unless you add --settings.", plural(count, "setting"))
             }
@@ -147,19 +152,25 @@ impl Settings {
                 "the backup lacks its users or its settings. Omit --users and --settings",
             ));
         };
+        let Settings(mut commands) = Settings::parse(archive, saved, manifest.recipients())?;
+        commands.retain(|words| if is_user(words) { wanted.users } else { wanted.settings });
+        Ok(Settings(commands))
+    }
+
+    fn parse(archive: &Archive, saved: &SavedSettings, recipients: &[String]) -> Result<Self> {
         let (stored, mut bytes) = (read_stored(archive, saved)?, Vec::new());
-        let file = archive.keys.decrypt(&stored[..], manifest.recipients());
+        let file = archive.keys.decrypt(&stored[..], recipients);
         let read = file.and_then(|mut file| file.read_to_end(&mut bytes));
         read.map_err(|error| archive.error(&saved.file, error))?;
         let (mut rest, mut words, mut commands) = (&bytes[..], Vec::new(), Vec::new());
-        while let Some(len) = command::parse(rest, &mut words)? {
-            let is_wanted = match words[..] {
-                [b"ACL", b"SETUSER", _, ..] => wanted.users,
-                [b"CONFIG", b"SET", _, _] => wanted.settings,
-                _ => false,
-            };
-            commands.extend(is_wanted.then(|| words.iter().map(|word| word.to_vec()).collect()));
-            rest = &rest[len..];
+        while !rest.is_empty() {
+            match (command::parse(rest, &mut words), &words[..]) {
+                (Ok(Some(len)), [b"ACL", b"SETUSER", _, ..] | [b"CONFIG", b"SET", _, _]) => {
+                    commands.push(words.iter().map(|word| word.to_vec()).collect());
+                    rest = &rest[len..];
+                }
+                _ => return Err(archive.error(&saved.file, io::Error::other("it is damaged"))),
+            }
         }
         Ok(Settings(commands))
     }
@@ -200,30 +211,34 @@ impl Settings {
         Ok(())
     }
 
+    /// The users that a server has, if any are to be restored.
+    fn existing_users(&self, server: &mut Peer) -> Result<Vec<Value>> {
+        if !self.0.iter().any(|words| is_user(words)) {
+            return Ok(Vec::new());
+        }
+        let users = list(server, &["ACL", "USERS"])?;
+        users.ok_or_else(|| Error::Server(server.error_text("it does not accept ACL USERS")))
+    }
+
     /// Sends the commands, and goes on after one that is rejected.
     pub(super) fn apply(&self, target: &Primaries, connector: &Connector) -> Result<()> {
         let (mut kept, mut failures) = (BTreeSet::new(), 0);
         for mut server in self.connect(target, connector)? {
-            let has_users = self.0.iter().any(|words| words[0] == b"ACL");
-            let existing = if has_users { list(&mut server, &["ACL", "USERS"])? } else { None };
+            let existing = self.existing_users(&mut server)?;
             for words in &self.0 {
-                let (kind, name) =
-                    (if words[0] == b"ACL" { "user" } else { "directive" }, &words[2]);
-                // A changed password could lock out this command, or the servers themselves.
-                let is_kept = match kind {
-                    "user" => existing.iter().flatten().any(|user| user.as_bytes() == Some(name)),
-                    _ => name == UNRESTORED_DIRECTIVE,
+                let (kind, is_kept) = if is_user(words) {
+                    // A changed password could lock out this command, or the servers themselves.
+                    ("user", existing.iter().any(|user| user.as_bytes() == Some(&words[2])))
+                } else {
+                    ("directive", words[2] == UNRESTORED_DIRECTIVE)
                 };
-                let name = format!("{kind} {}", name.escape_ascii());
+                let name = format!("{kind} {}", words[2].escape_ascii());
                 if is_kept {
                     kept.insert(name);
-                } else if let Some(error) =
-                    ErrorReply::of(&server.call(words).map_err(Error::Server)?)
-                {
-                    println!(
-                        "{}",
-                        server.error_text(format_args!("the {name} has failed: {error}"))
-                    );
+                    continue;
+                }
+                if let Some(error) = ErrorReply::of(&server.call(words).map_err(Error::Server)?) {
+                    println!("{} rejects the {name}: {error}", server.name);
                     failures += 1;
                 }
             }
@@ -243,6 +258,10 @@ impl Settings {
         }
         Ok(())
     }
+}
+
+fn is_user(words: &[Vec<u8>]) -> bool {
+    words[0] == b"ACL"
 }
 
 fn shares_settings(target: &Primaries) -> bool {

@@ -7,6 +7,7 @@ use super::archive::{self, Archive, Tail};
 use super::manifest::Manifest;
 use super::segment::{Header, StoredSegment};
 use super::{Error, Result, clock};
+use client::table::plural;
 use survey::units;
 
 /// By how many milliseconds the clocks of two hosts may differ without being wrong.
@@ -162,6 +163,23 @@ fn check_unambiguous(
         ))),
         None => Ok(()),
     }
+}
+
+/// A warning if this is the first backup after a gap, in which the source may have lost its data.
+pub(super) fn gap_warning(archive: &Archive, chosen: &Manifest) -> Result<Option<String>> {
+    let Some(generation) = chosen.generation.filter(|first| *first > 1) else { return Ok(None) };
+    let precedes = |other: &Manifest| other.generation.is_some() && other.time() < chosen.time();
+    let earlier = archive.newest_manifest(precedes)?;
+    let Some(earlier) = earlier.filter(|earlier| earlier.generation != Some(generation)) else {
+        return Ok(None);
+    };
+    let end = Generations::read(archive, [&earlier])?.end(&earlier).unwrap_or(earlier.time());
+    Ok(Some(format!(
+        "this backup follows a gap in the log, and the previous one had {}. If the source has lost \
+         data, restore --time '{}' instead",
+        plural(earlier.keys(), "key"),
+        units::exact_date(end)
+    )))
 }
 
 /// Whether the log has all writes of a backup that was made without `--follow`.

@@ -4,7 +4,7 @@ use super::{Site, files};
 use crate::support::backup::{at, metric, wait_for_archive};
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use testkit::bucket::{Bucket, LOCATION};
 use testkit::{Outcome, Process, holdfast_command, ports, wait_until};
 
@@ -35,12 +35,9 @@ fn the_log_outlasts_an_outage_that_the_backlog_would_not() {
     assert!(!follower.log().contains("If-None-Match"), "{}", follower.log());
     bucket.is_down.store(true, Relaxed);
     site.increment();
-    follower.wait_for_log("kept in TMPDIR").expect("a failed upload");
+    follower.wait_for_log("wait in TMPDIR").expect("a waiting segment");
     let mut client = site.source.client();
-    client.lines(&[
-        "CONFIG SET repl-backlog-size 16384",
-        "CONFIG SET client-output-buffer-limit \"replica 8mb 0 0\"",
-    ]);
+    client.ok("CONFIG SET repl-backlog-size 16384");
     for _ in 0..30 {
         client.call(&["SET", "large", &"v".repeat(1 << 20)]);
         site.increment();
@@ -67,21 +64,22 @@ fn a_restore_reads_ahead_and_outlasts_throttling() {
     });
     wait_for_archive(&site.dir);
     follower.kill();
-    bucket.latency.store(200, Relaxed);
-    let mut restore =
-        site.dir.spawn(command(&bucket, &["restore", LOCATION, &at(site.target.port)]));
-    wait_until("concurrent requests", || bucket.concurrency.load(Relaxed) >= 8);
-    assert!(restore.wait().success(), "{}", restore.log());
+    // The second segment arrives only after a request for the tenth.
+    let (has_read_ahead, has_throttled) = (AtomicBool::new(false), AtomicBool::new(false));
+    let hook = move |bucket: &Bucket, name: &str| match name {
+        "log/000000000002.gz" => wait_until("a later request", || has_read_ahead.load(Relaxed)),
+        "log/000000000010.gz" => has_read_ahead.store(true, Relaxed),
+        // That is more than the ten retries which are allowed before the first reply.
+        _ if !name.is_empty() && !has_throttled.swap(true, Relaxed) => {
+            bucket.throttled.store(12, Relaxed);
+        }
+        _ => {}
+    };
+    bucket.hook.get_or_init(|| Box::new(hook));
+    let words = ["restore", LOCATION, &at(site.target.port)];
+    Outcome::of(&mut command(&bucket, &words)).assert_code(0);
     let [expected, restored] = site.counts();
     assert_eq!(restored, expected);
-
-    bucket.concurrency.store(0, Relaxed);
-    let mut list = site.dir.spawn(command(&bucket, &["list", LOCATION]));
-    wait_until("its first request", || bucket.concurrency.swap(0, Relaxed) > 0);
-    wait_until("its second request", || bucket.concurrency.swap(0, Relaxed) > 0);
-    // That is more than the ten retries which are allowed before the first reply.
-    bucket.throttled.store(12, Relaxed);
-    assert!(list.wait().success(), "{}", list.log());
     bucket.is_down.store(true, Relaxed);
     Outcome::of(&mut command(&bucket, &["list", LOCATION])).assert_code(1);
 }

@@ -24,12 +24,12 @@ fn key_file(dir: &TestDir, name: &str, keys: &[&str]) -> String {
 
 #[test]
 fn a_restore_needs_the_secret_key_and_changes_nothing_without_it() {
-    let (site, plaintext) = (Site::new(), "a value that is not to be seen");
+    let (site, plaintext) = (Site::new(), "a-value-that-is-not-to-be-seen");
     let (location, source) = (&location(&site.dir), &at(site.source.port));
     let [right, wrong] = [OLD, NEW].map(|[public, secret]| key_file(&site.dir, public, &[secret]));
     let recipients = key_file(&site.dir, "recipients", &[OLD[0]]);
     let follower = site.follow(&["--recipients-file", &recipients]);
-    site.source.client().lines(&["FLUSHDB", &format!("SET count \"{plaintext}\"")]);
+    site.source.client().lines(&["FLUSHDB", &format!("SET count {plaintext}")]);
     wait_for_archive(&site.dir);
     drop(follower);
     for file in files(&site.dir.file("backups")) {
@@ -83,8 +83,8 @@ fn keys_are_introduced_and_rotated_without_a_gap_and_old_files_expire() {
     wait_until("the old files are deleted", || old_files.iter().all(|file| !file.exists()));
 }
 
-/// The fixture was written by the commit "backup: Add encryption, users and rehearsals". The data of
-/// [`populate`] is in the log, and the user `app` in the snapshot.
+/// The fixture was written by the commit "backup: Add encryption, users and rehearsals". The data
+/// of [`populate`] is in the log, and the user `app` in the snapshot.
 #[test]
 fn the_second_format_is_restored() {
     let (server, expected, dir) = (Server::start(), Server::start(), TestDir::new());

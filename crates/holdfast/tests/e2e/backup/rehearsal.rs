@@ -55,7 +55,7 @@ fn a_rehearsal_finds_a_log_that_is_intact_but_wrong() {
         "SETRANGE large 9000000 v",
     ]);
     let mut follower = site.follow(&[]);
-    client.lines(&["SET between right", "APPEND large w"]);
+    client.lines(&["SET between right", "APPEND large w", "PFADD visitors a", "PFCOUNT visitors"]);
     wait_for_archive(&site.dir);
     follower.kill();
     follower = site.follow(&["--snapshot-every", "1s"]);
@@ -65,17 +65,19 @@ fn a_rehearsal_finds_a_log_that_is_intact_but_wrong() {
     wait_for_archive(&site.dir);
     assert_eq!(rehearse(&site.dir, &["--record"], 0), results([true; 3]));
 
+    let words = ["rehearse", "--record", "--json", "--identity", "missing", &location(&site.dir)];
+    assert!(backup(&words, 1).contains("\"ok\": false"));
     replace_in_log(&site.dir, "right", "wrong");
     assert_eq!(rehearse(&site.dir, &["--record"], 1), results([true, true, false]));
     replace_in_log(&site.dir, "after-2", "after-1");
     let output = backup(&["rehearse", "--record", &location(&site.dir)], 1);
     assert!(
-        output.contains("the source had 5") && output.contains("'between' in database 9"),
+        output.contains("the source had 6") && output.contains("'between' in database 9"),
         "{output}"
     );
     wait_until("the metrics have the failures", || {
         metrics::get(port, "/metrics")
-            .is_some_and(|(_, page)| page.contains("rehearsal_failures 2\n"))
+            .is_some_and(|(_, page)| page.contains("rehearsal_failures 3\n"))
     });
     assert!(metric(port, "holdfast_backup_rehearsal_duration_seconds") > 0.0);
 }

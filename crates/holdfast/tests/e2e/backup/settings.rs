@@ -1,4 +1,4 @@
-//! What a restore says about users, flushes and expired keys, and how it restores the users.
+//! What a restore says about users, flushes, gaps and expired keys, and how it restores users.
 
 use super::Site;
 use crate::support::backup::{at, backup, location, restore, wait_for_archive};
@@ -68,4 +68,18 @@ fn the_plan_names_a_flush_and_the_result_counts_expired_keys() {
         let output = restore(&site.dir, site.target.port, options, 0);
         assert!(output.contains(&format!("except {count} keys that had expired")), "{output}");
     }
+}
+
+#[test]
+fn the_plan_warns_of_a_backup_that_follows_the_loss_of_the_data() {
+    let mut site = Site::new();
+    site.increment();
+    let follower = site.follow(&[]);
+    site.source.restart();
+    site.wait_for_snapshots(&follower, 2);
+    let output = restore(&site.dir, site.target.port, &["--dry-run"], 0);
+    let (_, advice) = output.split_once("follows a gap").expect(&output);
+    let time = advice.split('\'').nth(1).expect("a time");
+    assert!(!restore(&site.dir, site.target.port, &["--time", time], 0).contains("gap"));
+    assert_eq!(site.counts(), ["(null)", "1"]);
 }

@@ -477,6 +477,8 @@ fn a_stopping_node_stays_while_it_is_needed_as_a_copy_or_a_witness() {
     assert_eq!([stopping(&[6, 7]).need(6), stopping(&[6, 7]).need(7)], [Some(Need::Copy); 2]);
     let syncing = stopping(&[6]).with(7, |replica| replica.is_in_sync = false);
     assert_eq!(syncing.need(6), Some(Need::Copy));
+    let orphaned = stopping(&[7]).with(6, |primary| primary.deployment = None);
+    assert_eq!(orphaned.need(7), Some(Need::Copy));
     assert_eq!(stopping(&[0, 2]).need(2), None);
     assert_eq!(stopping(&[0, 2, 4]).need(2), Some(Need::Witness));
     assert_eq!(stopping(&[0, 2, 4, 6]).need(6), None);
@@ -494,4 +496,5 @@ fn the_manager_replaces_the_nodes_that_wait_to_stop() {
     World::formed(8, 4, 1).stopping(&[6, 7], false).expect("nothing");
     let witnesses = World::formed(8, 4, 1).stopping(&[0, 2, 4], true);
     witnesses.expect("step: Making h1:1, h3:1, h5:1, h6:1, h7:1 the witnesses");
+    World::formed(4, 2, 1).stopping(&[0, 2], true).expect("problem: h0:1 waits to stop");
 }

@@ -1,7 +1,7 @@
 //! Gives all shards the same witnesses: three or five members, spread over zones and hosts.
 
 use super::layout::{Layout, crowding};
-use super::{Planned, step, when_calm};
+use super::{Next, Planned, step, when_calm};
 use crate::observation::{Node, Observation};
 use crate::order::Order;
 use lossless::{Address, WitnessId, WitnessRef};
@@ -98,6 +98,17 @@ pub(super) fn repair<'o>(seen: &Observation<'o>, layout: &Layout<'o>, patience: 
         Some(witnesses) => apply(seen, &witnesses),
         None if is_expected => Ok(()),
         None => apply(seen, &best(seen, layout)),
+    }
+}
+
+/// Names a witness that waits to stop in vain.
+pub(super) fn check_successors(seen: &Observation<'_>) -> Planned {
+    let staying = seen.members().filter(|node| !node.is_stopping).count();
+    match seen.members().find(|node| node.is_retained).filter(|_| staying < 3) {
+        Some(node) => Err(Next::Problem(format!(
+            "{node} waits to stop, but fewer than three servers remain as witnesses. Add a server"
+        ))),
+        None => Ok(()),
     }
 }
 

@@ -79,6 +79,10 @@ impl Node {
         let is_urgent = exit.now || exit.force || self.scripting.paused().is_some();
         if self.shutdown.deadline().is_some() && !is_urgent {
             return ExitTiming::Later;
+        } else if self.shutdown.pop_hold_deadline().is_some() {
+            // The files are final already.
+            self.end_pop_hold(now, out);
+            return ExitTiming::Later;
         }
         let timeout = Span::secs(self.config.process.shutdown_timeout);
         let again = self.shutdown.is_in_progress();

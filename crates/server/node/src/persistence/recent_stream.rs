@@ -60,7 +60,8 @@ impl RecentStream {
                 _ => self.clear(),
             }
             if last_id != id && self.end.is_some() {
-                self.earlier_ids.push(last_id, offset);
+                // The omitted messages may belong to the new ID.
+                self.earlier_ids.push(last_id, end.min(offset));
             }
         }
         self.end = Some((id, offset));
@@ -171,6 +172,12 @@ mod tests {
         let restarted = [SELECT, &line(b'b', 157), SET, "*1\r\n$5\r\nMULTI\r\n", SET];
         let expected = (format!("{}=157", id(b'a')), [SET, "\n\n\n", SET, SET].concat());
         assert_eq!(load(&[&parts[..], &restarted].concat(), 184), expected);
+    }
+
+    #[test]
+    fn an_id_ends_before_the_messages_that_the_next_one_may_have_sent() {
+        let (ids, _) = load(&[&line(b'a', 100), SET, &line(b'b', 200), SET], 227);
+        assert_eq!(ids, format!("{}=127", id(b'a')));
     }
 
     #[test]

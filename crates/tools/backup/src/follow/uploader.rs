@@ -14,6 +14,8 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Beyond this size, the temporary file leaves a tenth of its disk free. A server may use it too.
+const SMALL_SPOOL: u64 = 64 << 20;
 
 struct Job {
     header: Header,
@@ -100,8 +102,15 @@ impl Uploader {
     fn spool(&mut self, bytes: &[u8]) -> io::Result<Bytes> {
         let (file, len) = match &mut self.spool {
             Some(spool) => spool,
-            none => none.insert((Arc::new(tempfile::tempfile()?), 0)),
+            none => {
+                note(format_args!("The location is slow or down, so the writes wait in TMPDIR"));
+                none.insert((Arc::new(tempfile::tempfile()?), 0))
+            }
         };
+        let disk = rustix::fs::fstatvfs(&**file)?;
+        if *len > SMALL_SPOOL && disk.f_bavail < disk.f_blocks / 10 {
+            return Err(io::Error::other("less than a tenth of its disk is free"));
+        }
         file.write_all_at(bytes, *len)?;
         let start = std::mem::replace(len, *len + bytes.len() as u64);
         Ok(Bytes::Spooled(Arc::clone(file), start..*len))
@@ -132,7 +141,7 @@ fn upload(follower: &Follower, Job { header, confirmed, bytes }: Job) -> Result<
         if !matches!(error, Error::File(..)) || follower.state().generation == 0 {
             return Err(error);
         } else if !std::mem::replace(&mut has_failed, true) {
-            note(format_args!("The writes are kept in TMPDIR until the location works: {error}"));
+            note(format_args!("An upload has failed, and is repeated until it succeeds: {error}"));
         }
         std::thread::sleep(RETRY_DELAY);
     }

@@ -56,7 +56,7 @@ impl<'w> Writer<'w> {
                 self.yield_to_other_writer()?;
             }
             self.follower.update(|state| state.gaps += 1);
-            let time = units::date(self.follower.state().end);
+            let time = units::exact_date(self.follower.state().end);
             note(format_args!("The log has a gap after {time}: {gap}."));
             if self.is_clock_set_back() {
                 self.reset_clock();

@@ -13,6 +13,7 @@ use super::contents::Contents;
 use super::temporary_server::TemporaryServer;
 use super::{Changes, Restore, Selection, finish, preflight};
 use crate::archive::Archive;
+use crate::encryption::Keys;
 use crate::manifest::Manifest;
 use crate::primaries::{Primaries, Seed};
 use crate::replay::Replay;
@@ -24,6 +25,10 @@ use std::time::{Duration, Instant};
 use survey::units;
 use transfer::discard::Proof;
 use transfer::target::Target;
+
+const NOT_COUNTED: &str = "the number of keys after the log, because the source's is not known";
+const NO_EARLIER_BACKUP: &str =
+    "the log from the previous snapshot, because this log has none with the same encryption";
 
 #[derive(clap::Args)]
 #[group(id = "rehearsal")]
@@ -47,22 +52,30 @@ struct Report {
     /// How long that has taken, without the comparisons.
     duration: Duration,
     checks: Vec<Check>,
+    skipped: Vec<&'static str>,
 }
 
 /// Returns whether all checks have passed.
 pub(crate) fn run(options: &Options) -> Result<bool> {
-    let archive = &options.selection.open(&options.location)?;
-    let record = options.record.then(|| Record::begin(archive)).transpose()?;
-    let report = rehearse(archive, &options.selection);
+    let mut archive = Archive::open(&options.location.location, false, Keys::default())?;
+    let record = options.record.then(|| Record::begin(&archive)).transpose()?;
+    // A key that cannot be read is a failure to record.
+    let report = options.selection.identities.load().and_then(|keys| {
+        archive.keys = keys;
+        rehearse(&archive, &options.selection)
+    });
     let duration =
         report.as_ref().ok().filter(|report| report.is_ok()).map(|report| report.duration);
-    let recorded = record.map_or(Ok(()), |record| record.end(archive, duration));
-    let report = report?;
-    if options.json {
-        println!("{:#}", report.to_json())
-    } else {
-        report.print()
+    let recorded = record.map_or(Ok(()), |record| record.end(&archive, duration));
+    match &report {
+        Ok(report) if options.json => println!("{:#}", report.to_json()),
+        Ok(report) => report.print(),
+        Err(error) if options.json => {
+            println!("{:#}", json!({ "ok": false, "error": error.to_string() }))
+        }
+        Err(_) => {}
     }
+    let report = report?;
     recorded.map(|()| report.is_ok())
 }
 
@@ -96,21 +109,20 @@ fn restore_and_compare(
     let name = format!("snapshot of {}", units::date(restore.manifest.time()));
     let mut checks = vec![compare(name, (&restore, &restore.manifest), primaries, target)?];
     // The source has also counted the keys that a restore ignores.
+    let mut origins = restore.manifest.shards.iter().filter_map(|shard| shard.origin.as_ref());
     let is_countable = checks[0].expected_keys == restore.manifest.keys()
-        && restore
-            .manifest
-            .shards
-            .iter()
-            .filter_map(|shard| shard.origin.as_ref())
-            .all(|origin| origin.foreign_keys == 0);
+        && origins.all(|origin| origin.foreign_keys == 0);
     let began = Instant::now();
-    checks.extend(restore.replay_and_count(&contents, primaries, target)?.filter(|_| is_countable));
-    let duration = loading + began.elapsed();
+    let count = restore.replay_and_count(&contents, primaries, target)?.filter(|_| is_countable);
+    let (duration, mut skipped) = (loading + began.elapsed(), Vec::new());
     if log != Continuation::None {
-        checks.extend(restore.check_earlier_log(primaries, target)?);
+        let earlier = restore.check_earlier_log(primaries, target)?;
+        skipped.extend(count.is_none().then_some(NOT_COUNTED));
+        skipped.extend(earlier.is_none().then_some(NO_EARLIER_BACKUP));
+        checks.extend(count.into_iter().chain(earlier));
     }
     let time = if let Continuation::Until(time) = log { time } else { restore.manifest.time() };
-    Ok(Report { time, contents: contents.describe(), duration, checks })
+    Ok(Report { time, contents: contents.describe(), duration, checks, skipped })
 }
 
 impl Restore<'_> {
@@ -160,9 +172,17 @@ impl Restore<'_> {
         let (replay, log) = (Replay::between(&manifest, last), Continuation::Until(last.time()));
         let earlier = Restore { manifest, replay, log, ..*self };
         target.clear(&Proof::scratch()).map_err(Error::Server)?;
-        earlier.load_snapshots(primaries)?;
-        earlier.steps(|entry, step| earlier.replay.apply(target, entry, step))?;
-        compare(name, (self, last), primaries, target).map(Some)
+        let restored = earlier
+            .load_snapshots(primaries)
+            .and_then(|_| earlier.steps(|entry, step| earlier.replay.apply(target, entry, step)));
+        match restored {
+            // `--keep` has deleted it meanwhile.
+            Err(_) if self.archive.newest_manifest(precedes)?.is_none() => Ok(None),
+            Err(error) => {
+                Ok(Some(Check { name, failure: Some(error.to_string()), ..Check::default() }))
+            }
+            Ok(_) => compare(name, (self, last), primaries, target).map(Some),
+        }
     }
 }
 
@@ -175,11 +195,15 @@ impl Report {
         let (time, duration) = (units::date(self.time), self.duration.as_millis() as u64);
         println!("Restored {} as of {time}, in {}.", self.contents, units::duration(duration));
         list::print(["check", "keys", "digest", "result"], self.checks.iter().map(Check::row));
+        self.skipped.iter().for_each(|check| println!("Not checked: {check}."));
     }
 
     fn to_json(&self) -> Value {
         let checks: Value = self.checks.iter().map(Check::to_json).collect();
         let seconds = self.duration.as_secs_f64();
-        json!({ "ok": self.is_ok(), "time": self.time, "seconds": seconds, "checks": checks })
+        json!({
+            "ok": self.is_ok(), "time": self.time, "seconds": seconds, "checks": checks,
+            "skipped": self.skipped,
+        })
     }
 }

@@ -87,6 +87,11 @@ fn take(reader: &mut Reader, bytes: &mut &[u8], reporter: &mut Reporter) -> Resu
         let offset = reader.offset();
         match item {
             Item::Header { version } => reporter.version = version,
+            // It has the last writes, and may be large.
+            Item::Aux { key, value } if key == b"repl-history" => {
+                let line = format!("AUX FIELD repl-history = ({} bytes)", value.len());
+                reporter.line(offset, line.as_bytes());
+            }
             Item::Aux { key, value } => {
                 let (key, value) = (messages::shown(&key), messages::shown(&value));
                 reporter.line(offset, &[b"AUX FIELD ", key, b" = '", value, b"'"].concat());

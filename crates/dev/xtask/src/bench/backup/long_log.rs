@@ -8,8 +8,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::Command;
-use std::sync::atomic::Ordering::Relaxed;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use testkit::bucket::{Bucket, LOCATION};
 use testkit::client::request;
 
@@ -17,7 +16,7 @@ use testkit::client::request;
 const SEGMENT_MS: u64 = 500;
 const SEGMENTS: u64 = 6 * 3600 * 1000 / SEGMENT_MS;
 const KEYS: u64 = 1_000_000;
-const LATENCY_MS: u64 = 30;
+const LATENCY: Duration = Duration::from_millis(30);
 
 /// Continues a real log with the segments that `--follow` would write.
 fn extend_log(log: &Path) -> Result<()> {
@@ -55,7 +54,7 @@ impl Bench {
         follower.kill();
         extend_log(&self.dir.path("bucket/log"))?;
         let bucket = Bucket::start(self.dir.path("bucket"))?;
-        bucket.latency.store(LATENCY_MS, Relaxed);
+        bucket.hook.get_or_init(|| Box::new(|_, _| std::thread::sleep(LATENCY)));
         let mut command = Command::new(&self.program.command[0]);
         bucket.configure(command.args(["backup", "restore", LOCATION, &at(&target)]));
         let (began, mut tool) = (Instant::now(), self.dir.spawn(command));

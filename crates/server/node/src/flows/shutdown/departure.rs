@@ -13,7 +13,7 @@ impl Node {
         if !exit.safe || exit.now || exit.force || !is_managed || self.shutdown.is_in_progress() {
             return false;
         }
-        self.shutdown.await_departure(ShutdownOptions { safe: false, ..exit });
+        self.shutdown.await_departure(ShutdownOptions { safe: false, failover: true, ..exit });
         self.manager.poll_now(now.mono);
         true
     }

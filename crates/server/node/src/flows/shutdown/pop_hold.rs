@@ -42,6 +42,10 @@ impl Node {
         } else if !is_granted && self.manager.reports().any(|(_, report)| report.holds_pops) {
             return self.shutdown.set_pop_hold(PopHold::Granted(now.mono + DRAIN_TIME));
         }
+        self.end_pop_hold(now, out);
+    }
+
+    pub(super) fn end_pop_hold(&mut self, now: Now, out: &mut Out) {
         self.shutdown.set_pop_hold(PopHold::Unneeded);
         if self.recovery.is_closing() { self.exit_if_recorded(now, out) } else { self.exit(out) }
     }

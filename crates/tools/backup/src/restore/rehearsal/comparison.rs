@@ -11,7 +11,9 @@ use sha2::{Digest as _, Sha256};
 use std::sync::{Mutex, PoisonError};
 use store::digest::Digest;
 use store::rdb::KeyRead;
+use store::value::View;
 use transfer::target::Target;
+use wire::request::encode;
 
 /// The most keys, and bytes of their names, that one request asks for.
 const BATCH: usize = 1000;
@@ -27,8 +29,8 @@ pub(super) struct Check {
     pub(super) expected_keys: u64,
     /// The server's digest and the source's, if that is known.
     pub(super) digests: Option<[u128; 2]>,
-    /// The database and name of the first key that differs.
-    pub(super) difference: Option<String>,
+    /// The first key that differs, or the error that has prevented the comparison.
+    pub(super) failure: Option<String>,
 }
 
 struct Comparison<'c> {
@@ -74,6 +76,12 @@ impl Comparison<'_> {
             self.flush()?;
             self.database = read.db;
         }
+        // PFCOUNT changes the cache in a HyperLogLog, and the log omits that.
+        if let Some(cache) = cardinality_cache(&value) {
+            let mut request = Vec::new();
+            encode::<[u8]>(&[b"SETRANGE", read.key, b"8", &cache], &mut request);
+            self.target.write(read.db, read.key, &request, 1)?;
+        }
         let digest = match value {
             Value::Decoded(view) => Digest::of_view(view, read.expires.is_some()).to_string(),
             Value::Payload(payload) => {
@@ -98,15 +106,23 @@ impl Comparison<'_> {
                 let hash = hash.chain_update(key).finalize();
                 *sum ^= hash[..16].iter().fold(0, |all, byte| all << 8 | u128::from(*byte));
             }
-            if found != expected && self.check.difference.is_none() {
-                self.check.difference =
-                    Some(format!("'{}' in database {database}", key.escape_ascii()));
+            if found != expected && self.check.failure.is_none() {
+                self.check.failure = Some(format!(
+                    "the key '{}' in database {database} differs",
+                    key.escape_ascii()
+                ));
             }
         }
         self.check.expected_keys += batch.len() as u64;
         self.batch_bytes = 0;
         Ok(())
     }
+}
+
+/// The bytes 8 to 15 of a HyperLogLog.
+fn cardinality_cache(value: &Value) -> Option<Vec<u8>> {
+    let Value::Decoded(view @ (View::Bytes(_) | View::Big(_))) = value else { return None };
+    view.to_vec().strip_prefix(b"HYLL")?.get(4..12).map(<[u8]>::to_vec)
 }
 
 /// The server's digests of these keys' values.
@@ -131,7 +147,7 @@ fn digests<'k>(
 
 impl Check {
     pub(super) fn is_ok(&self) -> bool {
-        self.keys == self.expected_keys && self.difference.is_none()
+        self.keys == self.expected_keys && self.failure.is_none()
     }
 
     fn digest(&self, index: usize) -> Option<String> {
@@ -139,8 +155,8 @@ impl Check {
     }
 
     pub(super) fn row(&self) -> [String; 4] {
-        let result = match &self.difference {
-            Some(key) => format!("FAILED: the key {key} differs from the source's"),
+        let result = match &self.failure {
+            Some(why) => format!("FAILED: {why}"),
             None if !self.is_ok() => format!("FAILED: the source had {}", self.expected_keys),
             None => "ok".into(),
         };
