@@ -25,6 +25,9 @@ from writer import Writers
 # In seconds. PLANNED limits a single request, and the others the time without a write.
 PLANNED, FAILURE, ANY = 0.3, 2.0, math.inf
 BACKUP = "backup.location=/backups,backup.volume.emptyDir.sizeLimit=1Gi"
+# These keys exist only for the tests.
+PUBLIC_KEY = "age16ysv0xkc9zjth8u9yjt9t5zu9l4e6lzddqn6fze5uq0rrnm6pspqtaf2q8"
+SECRET_KEY = "AGE-SECRET-KEY-1NJ2EEZ6GYV3392QWDNSJPQ666DWUXHJFZYM0ZK3LREMQF4ZYE07QFJ6EYC"
 too_slow: list[str] = []
 Step = tuple[str, float, Callable[[Release], None]]
 
@@ -206,6 +209,8 @@ def without_volumes() -> None:
             other.connect().set(f"only-{other.name}", 1)
             go_through(release, UPDATES + FAILURES[:1])
             assert other.connect().exists(f"only-{other.name}") and not release.connect().exists(f"only-{other.name}")
+        removals = {"all pods of a shard deleted": procedures.delete_shard, "kubectl scale to half": procedures.scale_without_volumes}
+        go_through(second, [(name, ANY, event) for name, event in removals.items()])
         for release in first, second:
             events.delete_all_pods(release)
         for release in first, second:
@@ -227,6 +232,31 @@ def rotation() -> None:
                 go_through(release, [certificate, ("new password", PLANNED, events.rotate_password)])
                 run("helm", "test", release.name)
                 check_backup(release)
+
+
+def backups() -> None:
+    """The encrypted log outlasts the deletion of all pods, including its own, and passes the scheduled rehearsal."""
+
+    def delete_everything(release: Release) -> None:
+        run("kubectl", "delete", "pods", "--wait=false", "-l", f"app.kubernetes.io/instance={release.name},app.kubernetes.io/component=backup")
+        events.delete_all_pods(release)
+
+    run("kubectl", "create", "secret", "generic", "keys", f"--from-literal=identity={SECRET_KEY}")
+    for name, shape in ("saved-set", "shards=1"), ("saved-cluster", "shards=3,replicas=1"):
+        directory = Path(tempfile.mkdtemp(dir="/opt"))
+        directory.chmod(0o777)
+        values = f"backup.location=/backups,backup.volume.hostPath.path={directory},backup.recipients[0]={PUBLIC_KEY}"
+        values += ",backup.rehearsal.schedule=@yearly,backup.rehearsal.existingSecret=keys"
+        with installed(Release(name, f"{shape},{values}")) as release:
+            wait("a backup", lambda at=directory: any(at.glob("manifests/*.json")), 120)
+            go_through(release, [UPDATES[1], ("all pods deleted", ANY, delete_everything)])
+            run("kubectl", "rollout", "status", f"deployment/{release.full_name}-backup", "--timeout=3m")
+            check_backup(release)
+            assert len(list(directory.glob("manifests/*.json"))) == 1, "the log has a gap"
+            run("kubectl", "create", "job", name, f"--from=cronjob/{release.full_name}-rehearsal")
+            run("kubectl", "wait", "--for=condition=Complete", f"job/{name}", "--timeout=2m")
+            print(run("kubectl", "logs", f"job/{name}"))
+            assert json.loads((directory / "checks/rehearsal.json").read_text(encoding="utf-8"))["seconds"] > 0
 
 
 def is_in_aof(release: Release, job: str) -> bool:
@@ -284,7 +314,7 @@ def job_queues() -> None:
 
 def main() -> None:
     suites = [replica_set, cluster, node_failures, mistakes, platform, upgrade_from_release, dependency]
-    tests = {it.__name__: it for it in (*suites, without_volumes, rotation, job_queues)}
+    tests = {it.__name__: it for it in (*suites, without_volumes, backups, rotation, job_queues)}
     if unknown := set(sys.argv[2:]) - set(tests):
         sys.exit(f"there is no test {unknown.pop()}; choose from {', '.join(tests)}")
     kubernetes.prepare([f"{sys.argv[1]}/{name}.tar" for name in ("new", "old")])

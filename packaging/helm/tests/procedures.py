@@ -41,6 +41,23 @@ def scale_with_kubectl(release: Release) -> None:
     release.apply("", "--force-conflicts")
 
 
+def scale_without_volumes(release: Release) -> None:
+    """Half of the pods remain, and get the data of the others."""
+    name, count = f"statefulset/{release.full_name}", len(release.pods())
+    run("kubectl", "scale", name, f"--replicas={count // 2}")
+    wait("the pods are gone", lambda: len(release.pods()) == count // 2, 120)
+    run("kubectl", "scale", name, f"--replicas={count}")
+
+
+def delete_shard(release: Release) -> None:
+    reports = release.reports()
+    shard = next(iter(reports.values()))["shard"]
+    pods = [pod for pod, report in reports.items() if report["shard"] == shard]
+    old = {reports[pod]["run"] for pod in pods}
+    run("kubectl", "delete", "pods", "--wait=false", *pods)
+    wait("new pods", lambda: not old & {report["run"] for report in release.reports().values()}, 120)
+
+
 def apply_with_kubectl(release: Release, values: str = "") -> None:
     release.values += f",{values}" if values else ""
     text = run("helm", "template", release.name, CHART, "--set", release.values, "--skip-tests", "--no-hooks")

@@ -78,8 +78,10 @@ fn take_one(count: &AtomicU64) -> bool {
 fn add_names(root: &Path, dir: &Path, names: &mut Vec<String>) {
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         match entry.path() {
-            path if entry.file_type().is_ok_and(|it| it.is_dir()) => add_names(root, &path, names),
-            path => names.extend(path.strip_prefix(root).map(|it| it.display().to_string())),
+            path if entry.file_type().is_ok_and(|found| found.is_dir()) => {
+                add_names(root, &path, names)
+            }
+            path => names.extend(path.strip_prefix(root).map(|found| found.display().to_string())),
         }
     }
 }

@@ -132,6 +132,15 @@ impl Deployment {
         }
     }
 
+    /// Sends SIGTERM to these servers together, and waits until they have exited successfully.
+    #[track_caller]
+    fn stop(&mut self, indexes: &[usize]) {
+        self.signal(indexes, Signal::TERM);
+        for index in indexes {
+            assert!(self.servers[*index].process.wait().success());
+        }
+    }
+
     /// Sends CONFIG SET with these names and values to every server.
     fn configure(&self, pairs: &[&str]) {
         for server in &self.servers {

@@ -33,7 +33,8 @@ impl Need {
             node.shard == own.shard && (is_listed || !node.slots.is_empty())
         };
         let lacks_witness = |primary: &Report| {
-            let stays = |named: &&WitnessRef| staying.iter().any(|it| it.witness == Some(named.id));
+            let stays =
+                |named: &&WitnessRef| staying.iter().any(|peer| peer.witness == Some(named.id));
             let is_named = primary.witnesses.iter().any(|named| own.witness == Some(named.id));
             is_named
                 && 2 * primary.witnesses.iter().filter(stays).count() <= primary.witnesses.len()

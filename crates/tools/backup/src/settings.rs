@@ -201,8 +201,9 @@ impl Settings {
         for mut server in self.connect(target, connector)? {
             for probe in probes.iter().filter(is_needed) {
                 let reply = ErrorReply::of(&server.call(probe).map_err(Error::Server)?);
-                if reply.is_some_and(|it| matches!(it.code(), Code::NoPerm | Code::UnknownCommand))
-                {
+                if reply.is_some_and(|error| {
+                    matches!(error.code(), Code::NoPerm | Code::UnknownCommand)
+                }) {
                     let why = format!("it does not accept {} {}", probe[0], probe[1]);
                     return Err(Error::Refused(server.error_text(why) + ". Nothing was changed"));
                 }

@@ -36,7 +36,10 @@ fn a_restore_needs_the_secret_key_and_changes_nothing_without_it() {
         let mut gunzip = std::process::Command::new("gzip");
         let bytes = gunzip.arg("-dcf").arg(&file).output().expect("gzip").stdout;
         let text = String::from_utf8_lossy(&bytes);
-        assert!(![plaintext, "REDIS00", "SETUSER"].iter().any(|it| text.contains(it)), "{file:?}");
+        assert!(
+            ![plaintext, "REDIS00", "SETUSER"].iter().any(|secret| text.contains(secret)),
+            "{file:?}"
+        );
     }
     assert_eq!(site.undo_times().len(), 1);
     assert!(backup(&["verify", location], 0).contains("Only checksums were checked"));

@@ -6,7 +6,6 @@ use crate::backup::files;
 use crate::support::backup::{
     at, backup, follow, follow_command, location, restore, wait_for_archive,
 };
-use rustix::process::Signal;
 use testkit::{Server, TestDir};
 
 /// As when all pods are deleted: the backup stops first, and the primary hands over.
@@ -20,12 +19,10 @@ fn its_log_has_no_gap_when_all_servers_restart() {
         follower.kill();
         let first = set.primary();
         expect(set.proxy(first), "SET before 1", "OK");
-        set.signal(&[first], Signal::TERM);
-        assert!(set.servers[first].process.wait().success());
+        set.stop(&[first]);
         let others = [(first + 1) % 3, (first + 2) % 3];
         expect(set.proxy(others[0]), "SET between 2", "OK");
-        set.signal(&others, Signal::TERM);
-        others.iter().for_each(|index| assert!(set.servers[*index].process.wait().success()));
+        set.stop(&others);
         set.servers.iter_mut().for_each(|server| server.respawn().expect("a restart"));
         set.settle();
         expect(set.proxy(0), "SET after 3", "OK");

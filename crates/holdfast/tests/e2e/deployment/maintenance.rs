@@ -206,11 +206,9 @@ fn a_shard_outlives_the_stop_of_all_its_servers() {
     };
     let (ending, staying): (Vec<usize>, Vec<usize>) = (0..6).partition(has_first_slot);
     assert_eq!(ending.len(), 2);
-    cluster.signal(&ending, Signal::TERM);
-    ending.iter().for_each(|index| assert!(cluster.servers[*index].process.wait().success()));
+    cluster.stop(&ending);
     expect(cluster.proxy(staying[0]), "DBSIZE", ":100");
     expect(cluster.proxy(staying[0]), "SET {06S} value", "OK");
 
-    cluster.signal(&staying, Signal::TERM);
-    staying.iter().for_each(|index| assert!(cluster.servers[*index].process.wait().success()));
+    cluster.stop(&staying);
 }

@@ -412,7 +412,7 @@ fn removal_case(rule: Rule) -> (World, &'static str) {
         Rule::KeepWritable => {
             (crowded_cluster().with(2, |report| report.needed_copies = 2), "Exchanging")
         }
-        Rule::ReserveFirst | Rule::SavedByMajority | Rule::OutlastTrust => {
+        Rule::StayWhileNeeded | Rule::ReserveFirst | Rule::SavedByMajority | Rule::OutlastTrust => {
             unreachable!("the tests of the settings remove {rule:?}")
         }
     }

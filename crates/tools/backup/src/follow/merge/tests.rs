@@ -1,7 +1,8 @@
 //! Each rule of the merge, on hand-written replication streams.
 
 use super::*;
-use crate::segment::{Header, Segment};
+use crate::encryption::Keys;
+use crate::segment::{Header, StoredSegment};
 
 /// The keys `b` and `a` are in the slots 3300 and 15495.
 const HALVES: [(u16, u16); 2] = [(0, 8191), (8192, 16383)];
@@ -51,14 +52,21 @@ impl Bench {
     }
 
     fn entries(&self) -> Vec<String> {
-        let (file, mut all) = (self.log.body.encode(&Header::default()).unwrap(), Vec::new());
-        let each = Segment::read(&file[..], 0).unwrap().for_each(|entry| {
-            let words = entry.words.join(&b' ');
-            let database =
-                if entry.database > 0 { format!(" in {}", entry.database) } else { String::new() };
-            all.push(format!("{} {}{database}", entry.time, words.escape_ascii()));
-            Ok::<_, Malformed>(())
-        });
+        let (file, mut all) =
+            (self.log.body.encode(&Header::default(), &Keys::default()).unwrap(), Vec::new());
+        let each =
+            StoredSegment::read(&file[..], 0).unwrap().decrypt(&Keys::default()).unwrap().for_each(
+                |entry| {
+                    let words = entry.words.join(&b' ');
+                    let database = if entry.database > 0 {
+                        format!(" in {}", entry.database)
+                    } else {
+                        String::new()
+                    };
+                    all.push(format!("{} {}{database}", entry.time, words.escape_ascii()));
+                    Ok::<_, Malformed>(())
+                },
+            );
         each.map(|()| all).unwrap()
     }
 }
