@@ -413,7 +413,7 @@ fn removal_case(rule: Rule) -> (World, &'static str) {
             (crowded_cluster().with(2, |report| report.needed_copies = 2), "Exchanging")
         }
         Rule::StayWhileNeeded | Rule::ReserveFirst | Rule::SavedByMajority | Rule::OutlastTrust => {
-            unreachable!("the tests of the settings remove {rule:?}")
+            unreachable!("other tests remove {rule:?}")
         }
     }
 }
