@@ -201,16 +201,18 @@ def dependency() -> None:
 def without_volumes() -> None:
     """Two releases, of which one is restarted while the other is watched."""
     values = "persistence.enabled=false,auth.password=same"
+    removals: list[Step] = [
+        ("all pods of a shard deleted", ANY, procedures.delete_shard),
+        ("kubectl scale to half", ANY, procedures.scale_without_volumes),
+    ]
     releases = [Release("bare-set", values), Release("bare-cluster", f"{values},shards=3,replicas=1")]
     for release in releases:
         release.options["password"] = "same"
     with installed(releases[0]) as first, installed(releases[1]) as second:
         for release, other in (first, second), (second, first):
             other.connect().set(f"only-{other.name}", 1)
-            go_through(release, UPDATES + FAILURES[:1])
+            go_through(release, UPDATES + FAILURES[:1] + (removals if release is second else []))
             assert other.connect().exists(f"only-{other.name}") and not release.connect().exists(f"only-{other.name}")
-        removals = {"all pods of a shard deleted": procedures.delete_shard, "kubectl scale to half": procedures.scale_without_volumes}
-        go_through(second, [(name, ANY, event) for name, event in removals.items()])
         for release in first, second:
             events.delete_all_pods(release)
         for release in first, second:
