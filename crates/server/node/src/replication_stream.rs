@@ -15,8 +15,8 @@ use store::random::Random;
 use wire::command::{self, CommandId};
 use wire::request::encode;
 
-const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
-const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
+pub(crate) const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
+pub(crate) const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
 /// Begins the argument of a PING that names the next command: `renamed USUAL NEW`.
 const RENAMED: &[u8] = b"renamed ";
 

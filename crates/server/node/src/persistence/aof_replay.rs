@@ -87,7 +87,7 @@ impl Checked<'_> {
         };
         match command {
             Some(args) => recent.add_command(args),
-            None if more => recent.reject_unit(),
+            None if more || recent.has_open_unit() => recent.reject_unit(),
             None => return recent.seek(position),
         }
         if !more {

@@ -5,7 +5,7 @@
 //! that the offsets stay the same. The final RDB file has the backlog in an AUX field.
 
 use super::repl_info::SavedReplInfo;
-use crate::replication_stream::ReplicationStream;
+use crate::replication_stream::{EXEC, MULTI, ReplicationStream};
 use replication::{BacklogSlice, EarlierIds, ReplicationId};
 use store::rdb::Item;
 
@@ -26,6 +26,7 @@ pub(crate) struct RecentStream {
     select_len: usize,
     /// The commands of the transaction that is being replayed.
     unit: Vec<u8>,
+    unit_commands: usize,
     /// That transaction is too large, or is not a part of the replication stream.
     is_unit_unusable: bool,
 }
@@ -72,10 +73,15 @@ impl RecentStream {
 
     pub(super) fn add_command(&mut self, args: &[&[u8]]) {
         let len = args.iter().map(|arg| arg.len()).sum::<usize>();
+        self.unit_commands += 1;
         self.is_unit_unusable |= self.unit.len() + len > self.limit;
         if !self.is_unit_unusable {
             wire::request::encode(args, &mut self.unit);
         }
+    }
+
+    pub(super) fn has_open_unit(&self) -> bool {
+        self.unit_commands > 0
     }
 
     /// Only a replica's own writes have an annotation within their transaction.
@@ -86,6 +92,10 @@ impl RecentStream {
     /// Ends a command or transaction at this position.
     pub(super) fn end_unit(&mut self, mut position: SavedReplInfo, is_select: bool) {
         let mut unit = std::mem::take(&mut self.unit);
+        // The decoder passes on only the commands between these two.
+        if std::mem::take(&mut self.unit_commands) > 1 {
+            unit = [MULTI, &unit, EXEC].concat();
+        }
         position.offset = position.offset.and_then(|end| end.checked_sub(unit.len() as u64));
         if self.is_unit_unusable {
             return self.clear();
@@ -172,6 +182,14 @@ mod tests {
         let restarted = [SELECT, &line(b'b', 157), SET, "*1\r\n$5\r\nMULTI\r\n", SET];
         let expected = (format!("{}=157", id(b'a')), [SET, "\n\n\n", SET, SET].concat());
         assert_eq!(load(&[&parts[..], &restarted].concat(), 184), expected);
+    }
+
+    #[test]
+    fn a_transaction_stays_one() {
+        let bytes = [MULTI, SET.repeat(2).as_bytes(), EXEC].concat();
+        let transaction = String::from_utf8(bytes).unwrap();
+        let (_, loaded) = load(&[&line(b'b', 100), &transaction], 100 + transaction.len() as u64);
+        assert_eq!(loaded, transaction);
     }
 
     #[test]
