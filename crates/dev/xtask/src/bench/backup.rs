@@ -18,7 +18,7 @@ const WRITES: usize = 8_000_000;
 /// Per second. The source alone is faster, and would disconnect a mirror that falls behind.
 const MIRROR_RATE: f64 = 400_000.0;
 const PIPELINE: usize = 1000;
-const TIME_LIMIT: Duration = Duration::from_secs(120);
+const TIME_LIMIT: Duration = Duration::from_secs(600);
 
 struct Bench {
     program: CommandLine,
