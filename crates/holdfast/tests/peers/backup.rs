@@ -148,7 +148,9 @@ fn the_documented_users_work_on_redis_and_valkey() {
         let (source, target, dir) = (start(), start(), TestDir::new());
         populate(source.port);
         for server in [&source, &target] {
-            lines.iter().for_each(|line| server.client().ok(line));
+            for line in &lines {
+                server.client().ok(line);
+            }
         }
         source.client().ok("ACL SETUSER app on >secret ~app:* +get (~other:* +set)");
         let follower = follow(source.port, &dir, &["--user", "backup", "--pass", "PASSWORD"]);
