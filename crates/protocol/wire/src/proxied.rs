@@ -16,9 +16,10 @@ pub const INLINE_FIELDSET: &[u8] = b"holdfast:inline";
 /// a primary to hold its blocking pops for a moment.
 pub const HOLD_POPS: &str = "HOLD-POPS";
 
-/// The error for that option of DEPLOYMENT ROUTE, if the user is restricted to some keys.
-pub const MAY_NOT_HOLD_POPS: &str = "NOPERM Job workers may lose a job when this proxy stops, \
-    because its user may not hold their blocking pops. Give that user the key pattern %W~*";
+/// The error for that option of DEPLOYMENT ROUTE, if restricted users have reached their limit.
+pub const TOO_MANY_POP_HOLDS: &str = "NOPERM Job workers may lose a job when this proxy stops, \
+    because restricted users have held the blocking pops too often. Stop fewer proxies at a time, \
+    or give their user the key pattern %W~*";
 
 /// The error of a replica for a proxy's read, which the proxy then sends to the primary.
 pub const NOT_IN_SYNC: &str = "MASTERDOWN This replica is not in sync with its primary";

@@ -8,6 +8,10 @@ use std::collections::BTreeMap;
 
 /// How long a primary that is about to be replaced waits for the other members to learn of that.
 const NOTICE_TIMEOUT: Span = Span::millis(20);
+/// Restricted users can hold the pops for one part in this many of the time, on average.
+const LIMITED_HOLD_FACTOR: u64 = 4;
+/// The time over which that average is taken.
+const LIMITED_HOLD_WINDOW: Span = Span::secs(30);
 /// The time that the requests which their proxy ports have forwarded until then need to arrive.
 const ARRIVAL_TIME: Span = Span::millis(2);
 
@@ -25,6 +29,8 @@ pub(crate) struct ProxyRoute {
     handover: Option<Handover>,
     /// Until when no client may pop a job, because another server's proxy is stopping.
     pop_hold: Option<Instant>,
+    /// When the holds that restricted users have requested stop counting against their limit.
+    limited_holds_expiry: Instant,
     /// The request with which each client that the proxy has passed on has authenticated.
     logins: BTreeMap<ConnId, Vec<u8>>,
     /// The state of the clients that return to the proxy once their replies are written.
@@ -56,6 +62,7 @@ impl ProxyRoute {
             drain: None,
             handover: None,
             pop_hold: None,
+            limited_holds_expiry: Instant(0),
             logins: BTreeMap::new(),
             returning: BTreeMap::new(),
         }
@@ -180,6 +187,18 @@ impl ProxyRoute {
         self.pop_hold = Some(until);
     }
 
+    /// Counts a hold for a user that may not write all keys. Returns whether it is within the
+    /// limit, which keeps such users from starving the workers of others.
+    pub(crate) fn count_limited_hold(&mut self, now: Instant, until: Instant) -> bool {
+        let added = until.since(self.pop_hold.unwrap_or(now).max(now));
+        let expiry = self.limited_holds_expiry.max(now) + Span(added.0 * LIMITED_HOLD_FACTOR);
+        let is_allowed = expiry <= now + LIMITED_HOLD_WINDOW;
+        if is_allowed {
+            self.limited_holds_expiry = expiry;
+        }
+        is_allowed
+    }
+
     #[inline]
     pub(crate) fn holds_pops(&self) -> bool {
         self.pop_hold.is_some()
@@ -232,5 +251,28 @@ impl ProxyRoute {
     /// Ends a handover that has begun. Returns whether there was one.
     pub(crate) fn end_handover(&mut self) -> bool {
         self.handover.take_if(|handover| handover.due.is_none()).is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restricted_users_hold_the_pops_for_at_most_a_quarter_of_the_time() {
+        let (mut route, mut held_seconds) = (ProxyRoute::new(None), Vec::new());
+        for second in 0..1000 {
+            let now = Instant(0) + Span::secs(second);
+            // A repeated request does not lengthen the hold, and so does not count.
+            for _ in 0..3 {
+                if route.count_limited_hold(now, now + Span::secs(1)) {
+                    route.hold_pops(now + Span::secs(1));
+                    held_seconds.push(second);
+                }
+            }
+        }
+        held_seconds.dedup();
+        assert_eq!(held_seconds[..11], [0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 14]);
+        assert_eq!(held_seconds.iter().filter(|second| **second >= 200).count(), 800 / 4);
     }
 }

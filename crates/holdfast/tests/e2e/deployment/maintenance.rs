@@ -169,27 +169,39 @@ fn the_pops_are_held_after_the_final_save() {
 #[test]
 fn a_standalone_proxy_has_the_pops_held_only_if_it_may_be_behind_a_load_balancer() {
     for topology in ["", CLUSTER] {
-        let tenant = "user tenant on >pw ~tenant:* +@all";
-        let set = start(&format!("{topology}\nlossless-lease 3000\n{tenant}"), false);
+        let finder = "user finder on >pw +cluster|slots";
+        let set = start(&format!("{topology}\nlossless-lease 3000\n{finder}"), false);
         let (primary, mut worker) = (&set.servers[set.primary()], start_worker(&set));
         let run_and_stop = |options: &[&str]| {
-            let command = holdfast_command(&[&["proxy", "--pass", "pw"], options].concat());
+            let words = ["proxy", "--user", "finder", "--pass", "pw"];
+            let command = holdfast_command(&[&words, options].concat());
             let mut proxy = Proxy::start(command, &peers(set.first, 4));
             proxy.wait_until_ready();
             let _client = connect(proxy.port);
             proxy.process.signal(Signal::TERM);
             assert!(proxy.process.wait().success());
-            proxy.process.log()
         };
-        run_and_stop(&["--user", "app"]);
-        let log = run_and_stop(&["--user", "tenant", "--maintenance-address", "db.example"]);
-        assert!(log.contains("may not hold their blocking pops"), "{log}");
+        run_and_stop(&[]);
         assert!(!primary.dir.log().contains(HOLDING));
-        run_and_stop(&["--user", "app", "--maintenance-address", "db.example"]);
+        run_and_stop(&["--maintenance-address", "db.example"]);
         primary.dir.wait_for_log(HOLDING);
         expect(primary.port, "RPUSH jobs 1", ":1");
         assert_eq!(worker.replies(1), ["[jobs 1]"]);
     }
+}
+
+#[test]
+fn a_restricted_user_cannot_starve_the_workers() {
+    let set = start("lossless-lease 3000\nuser finder on >pw", false);
+    let (port, mut worker) = (set.servers[set.primary()].port, start_worker(&set));
+    let (mut finder, mut producer) = (connect(port), connect(port));
+    assert_eq!(finder.line("AUTH finder pw"), "+OK");
+    let mut is_refused = || finder.line("DEPLOYMENT ROUTE HOLD-POPS").contains("too often");
+    assert!(!is_refused());
+    wait_until("the limit of holds", &mut is_refused);
+    assert_eq!(producer.line("RPUSH jobs 1"), ":1");
+    wait_until("a pop", || is_refused() && producer.line("LLEN jobs") == ":0");
+    assert_eq!(worker.replies(1), ["[jobs 1]"]);
 }
 
 /// As after `kubectl scale` of a cluster without volumes.

@@ -9,7 +9,7 @@ use machine::ClientCertificate;
 use session::{Awaited, Session};
 use wire::command::CommandId;
 use wire::number::parse_u64;
-use wire::proxied::{HOLD_POPS, MAY_NOT_HOLD_POPS, RouteReply};
+use wire::proxied::{HOLD_POPS, RouteReply, TOO_MANY_POP_HOLDS};
 use wire::reply::Reply;
 use wire::resumable;
 
@@ -97,8 +97,7 @@ impl Node {
         Ok(format!("OK {}{} {cursors}", self.run_id, session.id))
     }
 
-    /// `DEPLOYMENT ROUTE [HOLD-POPS]`. Every user may ask for the route, so that a proxy needs no
-    /// privileges. A hold delays the pops of all keys, so it needs access to all keys.
+    /// `DEPLOYMENT ROUTE [HOLD-POPS]`. Every user may send it, so that a proxy needs no privileges.
     fn describe_route(
         &mut self,
         words: &[&[u8]],
@@ -113,8 +112,8 @@ impl Node {
         match words {
             [] => {}
             [option] if option.eq_ignore_ascii_case(HOLD_POPS.as_bytes()) => {
-                if !session.user().may_write_any_key() {
-                    return Err(MAY_NOT_HOLD_POPS);
+                if !self.admit_pop_hold(session, cx.now.mono) {
+                    return Err(TOO_MANY_POP_HOLDS);
                 }
                 self.hold_pops(cx.now.mono, cx.out);
             }

@@ -55,17 +55,29 @@ impl Node {
 impl Node {
     /// Holds the blocking pops for a moment, if this server has a worker.
     pub(crate) fn hold_pops(&mut self, now: Instant, out: &mut Out) {
-        let is_worker = |session: &Session| {
-            session.activity.last.map(wire::command::get).is_some_and(connector::is_blocking_pop)
-        };
-        if !self.proxy_route.holds_pops() {
-            if !self.role.is_primary() || !self.sessions.iter().any(is_worker) {
-                return;
-            }
+        if !self.needs_pop_hold() {
+            return;
+        } else if !self.proxy_route.holds_pops() {
             let text = "Holding blocking pops while a stopping proxy disconnects its clients";
             out.log(Level::Notice, format_args!("{text}"));
             self.postpone_waiters();
         }
         self.proxy_route.hold_pops(now + HOLD_TIME);
+    }
+
+    /// Whether a user may request a hold now. A hold delays the pops of all keys, so users who may
+    /// write only some keys have a limit.
+    pub(crate) fn admit_pop_hold(&mut self, session: &Session, now: Instant) -> bool {
+        session.user().may_write_any_key()
+            || !self.needs_pop_hold()
+            || self.proxy_route.count_limited_hold(now, now + HOLD_TIME)
+    }
+
+    fn needs_pop_hold(&self) -> bool {
+        let is_worker = |session: &Session| {
+            session.activity.last.map(wire::command::get).is_some_and(connector::is_blocking_pop)
+        };
+        self.proxy_route.holds_pops()
+            || self.role.is_primary() && self.sessions.iter().any(is_worker)
     }
 }
