@@ -125,6 +125,19 @@ for unit in "${nodes[@]}" "${others[@]}"; do
   expect holdfast ps -o user= -p "$(main_pids "$unit")"
 done
 
+step "the backup service archives the cluster, and the timer's service rehearses a restore"
+echo 'OPTIONS="create --follow 127.0.0.1:7000 archive"' >/etc/default/holdfast-backup
+echo 'OPTIONS="archive"' >/etc/default/holdfast-rehearsal
+systemctl start holdfast-backup
+eventually prints 'Saved 2000 keys' journalctl --unit holdfast-backup
+systemctl enable --quiet --now holdfast-rehearsal.timer
+prints holdfast-rehearsal.service systemctl list-timers
+systemctl start holdfast-rehearsal
+eventually prints 'snapshot of .* 2000 .* ok$' journalctl --unit holdfast-rehearsal
+grep -q '"failures":0' /var/lib/holdfast/backup/archive/checks/rehearsal.json
+systemctl stop holdfast-backup
+rm /etc/default/holdfast-{backup,rehearsal}
+
 step "a killed node is restarted"
 systemctl kill --signal KILL holdfast-server@7005
 eventually expect 1 systemctl show --value -p NRestarts holdfast-server@7005

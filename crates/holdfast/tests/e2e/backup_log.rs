@@ -215,7 +215,7 @@ fn the_first_format_is_restored() {
 fn continue_after_restarts(persistence: &[&str], signal: Signal) {
     let (mut server, target, dir) = (Server::with(persistence), Server::start(), TestDir::new());
     let mut follower = follow(server.port, &dir, &[]);
-    let missed = ["INCR count", "PUBLISH news between", "SELECT 2", "INCR count"];
+    let missed = ["MULTI", "INCR count", "PUBLISH news between", "SELECT 2", "INCR count", "EXEC"];
     for (archived, missed) in [("PUBLISH news last", &[][..]), ("INCR count", &missed)] {
         server.client().lines(&["SELECT 2", "INCR count", archived]);
         wait_for_archive(&dir);

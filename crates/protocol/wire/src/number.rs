@@ -13,6 +13,7 @@ pub fn parse_i64(text: &[u8]) -> Option<i64> {
 }
 
 /// Reads an unsigned integer; as strict as [`parse_i64`].
+#[inline]
 pub fn parse_u64(text: &[u8]) -> Option<u64> {
     match text {
         [b'0'] => Some(0),
@@ -32,6 +33,7 @@ pub fn parse_u64(text: &[u8]) -> Option<u64> {
 }
 
 /// Reads a size or an index; as strict as [`parse_i64`].
+#[inline]
 pub fn parse_usize(text: &[u8]) -> Option<usize> {
     parse_u64(text).and_then(|value| usize::try_from(value).ok())
 }

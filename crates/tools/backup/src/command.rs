@@ -27,6 +27,7 @@ pub(super) fn parse<'b>(
 }
 
 /// Returns the number in the line at `at`, and the end of that line.
+#[inline]
 fn header(bytes: &[u8], at: usize, kind: u8) -> Result<Option<(usize, usize)>, Malformed> {
     const LONGEST: usize = 24;
     let rest = &bytes[at..];

@@ -10,6 +10,7 @@
 mod feed;
 mod merge;
 mod shards;
+mod stop;
 mod uploader;
 mod writer;
 
@@ -20,11 +21,10 @@ use super::segment::{Cursor, Header};
 use super::snapshot::Located;
 use super::{Error, Result, clock, create};
 use merge::{Chunk, Locate};
-use signal_hook::consts::{SIGINT, SIGTERM};
-use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+use stop::Stop;
 use survey::units;
 use uploader::Uploader;
 use writer::Writer;
@@ -108,12 +108,7 @@ impl Follower {
         intervals: [Duration; 2],
         on_clock_set_back: ClockSetBack,
     ) -> Result<Arc<Self>> {
-        // It may be killed at any time, but as the first process of a container it needs a handler.
-        for signal in [SIGINT, SIGTERM] {
-            let always = Arc::new(AtomicBool::new(true));
-            signal_hook::flag::register_conditional_shutdown(signal, 0, always)
-                .map_err(Error::refused)?;
-        }
+        let stop = Stop::register().map_err(Error::refused)?;
         let mut state = State::default();
         let last = resume(&archive, &mut state)?;
         clock::advance_to(last.end.max(last.latest) + 1);
@@ -132,7 +127,7 @@ impl Follower {
         });
         let shared = Arc::clone(&follower);
         std::thread::spawn(move || {
-            let uploader = Uploader::spawn(Arc::clone(&shared));
+            let uploader = Uploader::spawn(Arc::clone(&shared), stop);
             let Err(error) = Writer::new(&shared, receiver, uploader, last).run();
             *shared.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
         });

@@ -1,41 +1,30 @@
 //! `holdfast backup restore`: verifies a backup and its log, shows the plan, and writes both.
 
 mod contents;
+mod plan;
 mod preflight;
 pub(super) mod rehearsal;
 pub(super) mod temporary_server;
+mod write;
 
 use super::archive::Archive;
 use super::encryption::Identities;
 use super::manifest::Manifest;
 use super::primaries::{Primaries, Primary, Seed};
-use super::progress::Progress;
 use super::replay::{Replay, Step};
 use super::segment::{Entry, Header};
 use super::settings::{Settings, Wanted};
 use super::timeline::{self, Choice, Continuation, Request};
-use super::{Deployment, Error, Location, Result, memory, snapshot};
+use super::{Deployment, Error, Location, Result, snapshot};
 use chrono::{DateTime, NaiveDateTime};
-use client::info::Info;
 use client::table::plural;
 use client::{Code, Connector};
 use contents::Contents;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::time::Duration;
-use survey::{name, units};
 use transfer::discard::Proof;
-use transfer::target::{Product, Target};
-
-/// How long the replicas may take to catch up.
-const TIMEOUT: Duration = Duration::from_secs(120);
-/// How long a server that exceeds its `maxmemory` may take to begin evicting.
-const EVICTION_TIMEOUT: Duration = Duration::from_secs(5);
-/// A log without a segment for this many milliseconds was not being written.
-const MAX_PAUSE: u64 = 15_000;
-/// The most FLUSHALL, FLUSHDB and SWAPDB commands that the plan names.
-const MAX_EVENTS: usize = 10;
+use transfer::target::Product;
 
 #[derive(clap::Args)]
 pub(super) struct Options {
@@ -178,27 +167,6 @@ pub(super) fn run(
     settings.apply(&target, connector)
 }
 
-/// The keys that a complete restore has not left in the target.
-struct Outcome {
-    expired: u64,
-    /// Only if the operator has accepted that.
-    evicted: u64,
-}
-
-impl Outcome {
-    fn print(&self, contents: &Contents) {
-        let restored = contents.describe();
-        match (self.evicted, plural(self.expired, "key")) {
-            (0, _) if self.expired == 0 => println!("Restored {restored}."),
-            (0, expired) => println!("Restored {restored}, except {expired} that had expired."),
-            (count, _) => println!(
-                "The target has evicted {} so far, so it has only part of the backup.",
-                plural(count, "key")
-            ),
-        }
-    }
-}
-
 fn check_target(options: &Changes, target: &Primaries) -> Result<()> {
     let (keys, libraries) = (target.keys(), target.libraries());
     let what = if options.pattern.is_some() { "the keys that match" } else { "that" };
@@ -252,7 +220,6 @@ fn ask() -> Result<bool> {
     Ok(answer.trim() == "yes")
 }
 
-/// Checks.
 impl Restore<'_> {
     /// Fails if what has been established for `before` may not hold for the present primaries.
     fn survey_again(&self, seed: &Seed, before: &Primaries) -> Result<Primaries> {
@@ -302,182 +269,6 @@ impl Restore<'_> {
         })?;
         Ok(LogSummary { checked_until, ..summary })
     }
-
-    fn print_plan(&self, contents: &Contents, primaries: &Primaries) {
-        let Manifest { source, shards, .. } = &self.manifest;
-        let of = (!source.is_empty()).then(|| format!(" of '{}'", source.escape_debug()));
-        let (time, keys) = (self.manifest.time(), plural(self.manifest.keys(), "key"));
-        let (date, count) = (units::date(time), plural(shards.len() as u64, "shard"));
-        println!("Backup{}: {date}, {keys} in {count}, verified.", of.unwrap_or_default());
-        let spread = time - shards.iter().map(|shard| shard.time).min().unwrap_or(time);
-        match self.log {
-            Continuation::Until(until) if until > contents.log.checked_until + MAX_PAUSE => {
-                println!(
-                    "The log was interrupted, so the data may be as old as {}.",
-                    units::date(contents.log.checked_until)
-                )
-            }
-            Continuation::Until(until) => {
-                println!("The log continues it up to {}.", units::exact_date(until));
-            }
-            Continuation::Missing => {
-                println!("Warning: its log is missing, so no later write is restored.");
-            }
-            Continuation::None if shards.len() > 1 => {
-                println!("Its shards were saved within {} of each other.", units::duration(spread));
-            }
-            Continuation::None => {}
-        }
-        let addresses: Vec<_> =
-            primaries.all.iter().map(|primary| name(&primary.address)).collect();
-        let first = if primaries.is_empty() {
-            String::new()
-        } else if self.options.pattern.is_some() {
-            "delete the target's keys that match, and ".into()
-        } else {
-            let keys = plural(primaries.keys(), "key");
-            format!("delete the target's {keys} and its functions, and ")
-        };
-        println!("Plan: {first}write {} to {}.", contents.describe(), addresses.join(", "));
-        println!("{}", self.options.wanted.describe(&self.manifest));
-        for (time, name) in contents.events.iter().rev().take(MAX_EVENTS).rev() {
-            let (date, before) = (units::exact_date(*time), units::exact_date(time - 1));
-            println!(
-                "Warning: the log replays the {name} of {date}. --time '{before}' stops before it."
-            );
-        }
-        if let earlier @ 1.. = contents.events.len().saturating_sub(MAX_EVENTS) {
-            println!("It also replays {earlier} earlier ones. See holdfast backup list --events.");
-        }
-    }
-}
-
-/// Changes.
-impl Restore<'_> {
-    fn connect(&self, target: &Primaries) -> Result<Target> {
-        target.open("restore", self.connector, self.replays)
-    }
-
-    fn write(
-        &self,
-        mut target: Target,
-        primaries: &Primaries,
-        (contents, proof): (&Contents, Option<&Proof>),
-    ) -> Result<Outcome> {
-        let cleared = match (proof, &self.options.pattern) {
-            (None, _) => Ok(()),
-            (Some(proof), Some(_)) => {
-                target.delete_all(None, |key| self.replay.is_wanted(key), proof)
-            }
-            (Some(proof), None) => target.clear(proof),
-        };
-        cleared.map_err(Error::Server)?;
-        let before = self.memory_state(primaries)?;
-        let mut expired = self.load_snapshots(primaries)?;
-        self.steps(|entry, step| self.replay.apply(&mut target, entry, step))?;
-        finish(&mut target)?;
-        if contents.writes > 0 {
-            expired = self.count_expired(&mut target, primaries)?;
-        }
-        // Holdfast evicts only when the last connection that has sent REPLAY is closed.
-        drop(target);
-        Ok(Outcome { expired, evicted: self.check_evictions(primaries, before.evicted)? })
-    }
-
-    /// Returns how many of their keys have expired.
-    fn load_snapshots(&self, primaries: &Primaries) -> Result<u64> {
-        let progress = Progress::new("Restoring", self.manifest.keys());
-        let expired = progress.each(&self.manifest.shards, |shard| {
-            let mut target = self.connect(primaries)?;
-            let expired = self.replay.load((self.archive, shard), &mut target, &progress)?;
-            finish(&mut target).map(|()| expired)
-        })?;
-        Ok(expired.into_iter().sum())
-    }
-
-    /// The target still has its expired keys, but SCAN shows them only to `replaying`.
-    fn count_expired(&self, replaying: &mut Target, primaries: &Primaries) -> Result<u64> {
-        let (keys, expiring) = self.count_keys(primaries)?;
-        if expiring == 0 {
-            return Ok(0);
-        }
-        let count = |target: &mut Target| {
-            target.count(|key| self.replay.is_wanted(key)).map_err(Error::Server)
-        };
-        let held = if self.options.pattern.is_some() { count(replaying)? } else { keys };
-        Ok(held.saturating_sub(count(&mut primaries.open("restore", self.connector, false)?)?))
-    }
-
-    /// The target's keys, and those of them that have a TTL.
-    fn count_keys(&self, primaries: &Primaries) -> Result<(u64, u64)> {
-        let (mut keys, mut expiring) = (0, 0);
-        for primary in &primaries.all {
-            for database in self.info(primary)?.databases() {
-                (keys, expiring) = (keys + database.keys, expiring + database.expires);
-            }
-        }
-        Ok((keys, expiring))
-    }
-
-    fn info(&self, primary: &Primary) -> Result<Info> {
-        let info = self.connector.query_text(&primary.endpoint, &["INFO"]);
-        info.map(Info).map_err(|error| Error::Server(error.to_string()))
-    }
-
-    fn check_evictions(&self, primaries: &Primaries, before: u64) -> Result<u64> {
-        let mut state = self.memory_state(primaries);
-        client::wait_until(EVICTION_TIMEOUT, || {
-            let is_pending = state.as_ref().is_ok_and(|state| state.will_evict);
-            if is_pending {
-                state = self.memory_state(primaries);
-            }
-            !is_pending
-        });
-        let state = state?;
-        let evicted = state.evicted.saturating_sub(before);
-        if evicted > 0 && !self.options.ignore_maxmemory {
-            return Err(Error::Server(format!(
-                "the target has evicted {}. Raise its maxmemory",
-                plural(evicted, "key")
-            )));
-        }
-        if state.is_full {
-            println!("Warning: the target exceeds its maxmemory, so it may reject writes.");
-        }
-        Ok(evicted)
-    }
-
-    fn memory_state(&self, primaries: &Primaries) -> Result<MemoryState> {
-        let mut state = MemoryState::default();
-        for primary in &primaries.all {
-            let info = self.info(primary)?;
-            let missing = || format!("{}: its INFO has no evicted_keys", name(&primary.address));
-            state.evicted += info.number("evicted_keys").ok_or_else(|| Error::Server(missing()))?;
-            if memory::is_exceeded(&info) {
-                state.is_full = true;
-                state.will_evict |= info.field("maxmemory_policy") != Some("noeviction");
-            }
-        }
-        Ok(state)
-    }
-}
-
-/// The memory of all primaries of the target.
-#[derive(Default)]
-struct MemoryState {
-    /// The sum of their `evicted_keys`.
-    evicted: u64,
-    /// One of them exceeds its `maxmemory`.
-    is_full: bool,
-    /// That one has an eviction policy.
-    will_evict: bool,
-}
-
-/// Waits for the replicas. WAIT concerns the writes of its own connection.
-fn finish(target: &mut Target) -> Result<()> {
-    target.flush().map_err(Error::Server)?;
-    let is_slow = |why: &String| why.ends_with(Target::SLOW_REPLICAS);
-    client::retry(TIMEOUT, || target.wait_for_replicas(), is_slow).map_err(Error::Server)
 }
 
 #[cfg(test)]

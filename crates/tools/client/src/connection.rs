@@ -1,6 +1,7 @@
 //! A blocking RESP connection for the tools: one request, one reply, in bounded time.
 
 use crate::{Endpoint, Error, ErrorReply, Result, Stream, TlsConnector, reason, reply};
+use bytes::{Buf, BytesMut};
 use rustix::net::sockopt;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
@@ -14,7 +15,7 @@ use wire::value::{Value, decode};
 pub struct Connection {
     endpoint: Endpoint,
     stream: Stream,
-    input: Vec<u8>,
+    input: BytesMut,
     /// Scan progress in the first buffered reply, so that a long reply is decoded only once.
     scanner: ReplyScanner,
     has_received: bool,
@@ -113,7 +114,7 @@ impl Connection {
         Ok(Connection {
             endpoint,
             stream,
-            input: Vec::new(),
+            input: BytesMut::new(),
             scanner: ReplyScanner::default(),
             has_received: false,
             timeout,
@@ -227,7 +228,7 @@ impl Connection {
         mut out: impl FnMut(&[u8]) -> io::Result<()>,
     ) -> io::Result<()> {
         let header = self.input.iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-        self.input.drain(..header);
+        self.input.advance(header);
         // A verbatim string starts with its format, such as `txt:`.
         let mut skip = if long.verbatim { 4 } else { 0 };
         let mut left = long.len;
@@ -239,12 +240,12 @@ impl Connection {
             out(&self.input[skip.min(some)..some])?;
             skip -= skip.min(some);
             left -= some;
-            self.input.drain(..some);
+            self.input.advance(some);
         }
         while self.input.len() < 2 {
             self.read_more()?;
         }
-        self.input.drain(..2);
+        self.input.advance(2);
         Ok(())
     }
 
@@ -269,7 +270,7 @@ impl Connection {
             })?;
             match decoded {
                 Some((value, taken)) => {
-                    self.input.drain(..taken);
+                    self.input.advance(taken);
                     return Ok((value, taken));
                 }
                 None => self.read_within_bounds(began)?,
@@ -334,7 +335,7 @@ impl Read for Connection {
         }
         let some = buffer.len().min(self.input.len());
         buffer[..some].copy_from_slice(&self.input[..some]);
-        self.input.drain(..some);
+        self.input.advance(some);
         Ok(some)
     }
 }

@@ -31,12 +31,16 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let program = peers::ours(options)?.with("--enable-debug-command yes");
     let table = vec![["step", "seconds", "MB"].map(String::from).to_vec()];
     let mut bench = Bench { program, dir: TestDir::new(), table };
-    cores::on_all_cores(|| {
-        bench.many_keys()?;
-        bench.large_values()?;
-        bench.mirror()?;
-        bench.long_log()
-    })?;
+    type Step = fn(&mut Bench) -> Result<()>;
+    let steps: [(&str, Step); 4] = [
+        ("keys", Bench::many_keys),
+        ("values", Bench::large_values),
+        ("mirror", Bench::mirror),
+        ("log", Bench::long_log),
+    ];
+    let mut steps = steps.iter().filter(|(name, _)| name.contains(&options.only));
+    cores::on_all_cores(|| steps.try_for_each(|(_, step)| step(&mut bench)))?;
+    ensure!(bench.table.len() > 1, "--only takes keys, values, mirror or log");
     report::table(&bench.table);
     Ok(())
 }

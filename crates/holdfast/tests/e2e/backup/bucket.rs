@@ -2,6 +2,7 @@
 
 use super::{Site, files};
 use crate::support::backup::{at, metric, wait_for_archive};
+use rustix::process::Signal;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -52,6 +53,28 @@ fn the_log_outlasts_an_outage_that_the_backlog_would_not() {
     wait_for_archive(&site.dir);
     assert!(!follower.log().contains("gap"), "{}", follower.log());
     site.assert_restorable();
+}
+
+#[test]
+fn a_stop_during_an_outage_waits_for_the_upload_unless_it_is_repeated() {
+    let (site, bucket) = start();
+    let stop_during_outage = |follower: &mut Process| {
+        bucket.is_down.store(true, Relaxed);
+        site.increment();
+        follower.wait_for_log("wait in TMPDIR").expect("a waiting segment");
+        follower.signal(Signal::TERM);
+        follower.wait_for_log("A second signal discards them").expect("a postponed stop");
+    };
+    let mut follower = follow(&site, &bucket, &[]);
+    stop_during_outage(&mut follower);
+    bucket.is_down.store(false, Relaxed);
+    assert!(follower.wait().success());
+    site.assert_restorable();
+
+    let mut follower = follow(&site, &bucket, &["--snapshot-every", "1s"]);
+    stop_during_outage(&mut follower);
+    follower.signal(Signal::TERM);
+    assert!(follower.wait().success());
 }
 
 #[test]

@@ -75,11 +75,16 @@ fn a_rehearsal_finds_a_log_that_is_intact_but_wrong() {
         output.contains("the source had 6") && output.contains("'between' in database 9"),
         "{output}"
     );
-    wait_until("the metrics have the failures", || {
-        metrics::get(port, "/metrics")
-            .is_some_and(|(_, page)| page.contains("rehearsal_failures 3\n"))
-    });
+    let wait_for_failures = |count: u32| {
+        let line = format!("rehearsal_failures {count}\n");
+        wait_until("the metrics have the failures", || {
+            metrics::get(port, "/metrics").is_some_and(|(_, page)| page.contains(&line))
+        });
+    };
+    wait_for_failures(3);
     assert!(metric(port, "holdfast_backup_rehearsal_duration_seconds") > 0.0);
+    fs::write(site.dir.file("backups/checks/rehearsal.json"), "{").expect("a record");
+    wait_for_failures(1);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Stores the segments on a thread of its own, so that the replication streams are still read while
 //! the location is slow or down. Segments wait in a temporary file meanwhile.
 
+use super::stop::Stop;
 use super::{Follower, note};
 use crate::segment::Header;
 use crate::{Error, Result};
@@ -36,10 +37,12 @@ pub(super) struct Uploader {
     pending: usize,
     /// The file of the waiting segments, and its length.
     spool: Option<(Arc<File>, u64)>,
+    /// Postponed while that file exists.
+    stop: Stop,
 }
 
 impl Uploader {
-    pub(super) fn spawn(follower: Arc<Follower>) -> Self {
+    pub(super) fn spawn(follower: Arc<Follower>, stop: Stop) -> Self {
         let ((jobs, queue), (done, results)) = (mpsc::channel(), mpsc::channel());
         std::thread::spawn(move || {
             for job in queue {
@@ -51,7 +54,7 @@ impl Uploader {
                 }
             }
         });
-        Uploader { jobs, results, pending: 0, spool: None }
+        Uploader { jobs, results, pending: 0, spool: None, stop }
     }
 
     /// Whether all segments have been stored. Fails if one never will be.
@@ -59,6 +62,7 @@ impl Uploader {
         while let Ok(result) = self.results.try_recv() {
             self.complete(result)?;
         }
+        self.stop.announce();
         Ok(self.pending == 0)
     }
 
@@ -72,8 +76,11 @@ impl Uploader {
 
     fn complete(&mut self, result: Result<()>) -> Result<()> {
         self.pending -= 1;
-        self.spool.take_if(|_| self.pending == 0);
-        result
+        result?;
+        if self.spool.take_if(|_| self.pending == 0).is_some() {
+            self.stop.allow();
+        }
+        Ok(())
     }
 
     pub(super) fn send(
@@ -103,8 +110,10 @@ impl Uploader {
         let (file, len) = match &mut self.spool {
             Some(spool) => spool,
             none => {
+                let file = Arc::new(tempfile::tempfile()?);
+                self.stop.postpone();
                 note(format_args!("The location is slow or down, so the writes wait in TMPDIR"));
-                none.insert((Arc::new(tempfile::tempfile()?), 0))
+                none.insert((file, 0))
             }
         };
         let disk = rustix::fs::fstatvfs(&**file)?;

@@ -11,7 +11,8 @@ pub(crate) use record::Record;
 
 use super::contents::Contents;
 use super::temporary_server::TemporaryServer;
-use super::{Changes, Restore, Selection, finish, preflight};
+use super::write::finish;
+use super::{Changes, Restore, Selection, preflight};
 use crate::archive::Archive;
 use crate::encryption::Keys;
 use crate::manifest::Manifest;

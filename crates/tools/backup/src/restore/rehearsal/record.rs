@@ -20,7 +20,11 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// `None` if there is none, or if it is damaged.
+    fn first() -> Self {
+        Record { passed: clock::system(), seconds: 0.0, failures: 0 }
+    }
+
+    /// `None` if there is none. A damaged one counts as a failure, so that the alert fires.
     pub(crate) fn read(archive: &Archive) -> Result<Option<Self>> {
         let parse = |json: Value| {
             let (passed, failures) = json["passed"].as_u64().zip(json["failures"].as_u64())?;
@@ -28,7 +32,10 @@ impl Record {
         };
         match archive.read_small(FILE) {
             Err(error) if error.is_lost_file() => Ok(None),
-            bytes => Ok(serde_json::from_slice(&bytes?).ok().and_then(parse)),
+            bytes => {
+                let record = serde_json::from_slice(&bytes?).ok().and_then(parse);
+                Ok(Some(record.unwrap_or(Record { failures: 1, ..Record::first() })))
+            }
         }
     }
 
@@ -39,8 +46,7 @@ impl Record {
     }
 
     pub(super) fn begin(archive: &Archive) -> Result<Self> {
-        let first = || Record { passed: clock::system(), seconds: 0.0, failures: 0 };
-        Record::read(archive)?.unwrap_or_else(first).write(archive)
+        Record::read(archive)?.unwrap_or_else(Record::first).write(archive)
     }
 
     /// `duration` is that of the restore, if the rehearsal has passed.
