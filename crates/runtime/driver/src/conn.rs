@@ -109,6 +109,10 @@ impl Conn {
         matches!(self.direction, Direction::Connecting(_))
     }
 
+    pub(crate) fn is_outgoing(&self) -> bool {
+        self.direction == Direction::Outgoing
+    }
+
     /// Whether an I/O thread has its socket.
     pub(crate) fn is_threaded(&self) -> bool {
         matches!(self.link, Link::Threaded(_))
@@ -178,6 +182,14 @@ impl Conns {
     #[inline]
     pub(crate) fn get(&mut self, id: ConnId) -> Option<&mut Conn> {
         self.slots.get_mut(id.0 as usize)?.as_mut()
+    }
+
+    /// The IDs of the connections that `is_wanted` accepts.
+    pub(crate) fn select(&self, is_wanted: impl Fn(ConnId, &Conn) -> bool) -> Vec<ConnId> {
+        let slots = (0..).map(ConnId).zip(&self.slots);
+        let wanted =
+            slots.filter(|(id, slot)| slot.as_ref().is_some_and(|conn| is_wanted(*id, conn)));
+        wanted.map(|(id, _)| id).collect()
     }
 
     /// Removes a connection; its ID stays reserved.

@@ -34,6 +34,10 @@ const METRICS_PERIOD: [Span; 2] = [Span::millis(90), Span::millis(110)];
 /// An iteration ends after reading for this long, so that replies do not wait for all ready
 /// connections. The next iteration continues with them.
 const LONG_TURN: Span = Span::micros(500);
+/// If there are many ready connections, the links to other servers are read in between: at most at
+/// this interval, and so rarely that they take one part in this many of the time.
+const LINK_INTERVAL: Span = Span::millis(2);
+const LINK_TIME_DIVISOR: u64 = 50;
 
 /// An event raised while another was being handled, and deferred.
 pub(crate) enum DeferredEvent {
@@ -329,7 +333,8 @@ impl<M: Machine> Executor<M> {
     /// Reads each ready connection once, over as many iterations as needed.
     pub(crate) fn read_ready(&mut self) {
         self.round.since = monotonic();
-        let mut left = self.pending.ready.len();
+        let (mut left, mut links_due) =
+            (self.pending.ready.len(), self.round.since + LINK_INTERVAL);
         while left > 0 || !self.is_batch_delivered() {
             if self.is_batch_delivered() {
                 left -= self.read_batch(left);
@@ -341,8 +346,28 @@ impl<M: Machine> Executor<M> {
                     return;
                 }
                 self.begin_turn();
+                if links_due <= self.now.mono && self.is_batch_delivered() {
+                    links_due = self.read_links();
+                }
             }
         }
+    }
+
+    /// Reads the outgoing connections, those of replicas, and the results of other threads. Behind
+    /// thousands of clients, they would look like a slow network or disk. Returns when that is due
+    /// again.
+    #[cold]
+    fn read_links(&mut self) -> Instant {
+        // With I/O threads, the main thread polls between their batches.
+        if self.threads.is_empty() {
+            self.take_notes();
+            for id in self.conns.select(|id, conn| conn.is_outgoing() || self.out.is_first(id)) {
+                self.read(id);
+                self.deliver_batch();
+            }
+        }
+        let now = monotonic();
+        now + LINK_INTERVAL.max(Span(now.since(self.now.mono).0 * LINK_TIME_DIVISOR))
     }
 
     /// Whether this iteration has used up its reading time.
