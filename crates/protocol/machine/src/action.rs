@@ -145,6 +145,17 @@ pub enum OpenMode {
     Log,
 }
 
+/// What replies wait for in a file of [`OpenMode::Log`]. A driver may use it to combine writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LogWait {
+    /// Replies wait for each append.
+    Append,
+    /// Replies wait for the next [`FileOp::Sync`], so appends may wait for that too.
+    Sync,
+    /// No reply waits, so appends may be delayed for a few milliseconds.
+    Nothing,
+}
+
 /// A file operation. Paths are absolute or relative to the driver's working directory.
 pub enum FileOp {
     /// Opens `path` under the id `file`.

@@ -62,7 +62,7 @@ mod tls;
 use alloc::boxed::Box;
 
 pub use action::{
-    Action, Address, AnyMessage, Crash, FileId, FileOp, Job, Level, ListenOn, OpenMode,
+    Action, Address, AnyMessage, Crash, FileId, FileOp, Job, Level, ListenOn, LogWait, OpenMode,
     SocketOption, Ticket, Token,
 };
 pub use event::{

@@ -1,7 +1,7 @@
 //! The output and actions that a state machine passes to its driver.
 
 use crate::{
-    Action, Address, AnyMessage, ClientCertificate, ConnId, FileOp, Job, Level, LogFormat,
+    Action, Address, AnyMessage, ClientCertificate, ConnId, FileOp, Job, Level, LogFormat, LogWait,
     OpenBarriers, Output, OutputBarrier, Span, Ticket, TlsSettings,
 };
 use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
@@ -41,6 +41,7 @@ pub struct Out {
     consumed: usize,
     want: Option<usize>,
     hold: bool,
+    log_wait: LogWait,
     more_work: Option<u8>,
     tickets: u64,
     opened: OpenBarriers,
@@ -273,6 +274,11 @@ impl Out {
         self.want = Some(len);
     }
 
+    /// Sets what replies wait for in the log file.
+    pub fn set_log_wait(&mut self, wait: LogWait) {
+        self.log_wait = wait;
+    }
+
     /// Sets whether output is held until the end of the event-loop iteration.
     pub fn hold_writes(&mut self, hold: bool) {
         self.hold = hold;
@@ -448,6 +454,7 @@ impl Out {
             consumed: 0,
             want: None,
             hold: false,
+            log_wait: LogWait::Append,
             more_work: None,
             tickets: 0,
             opened: OpenBarriers::default(),
@@ -525,6 +532,11 @@ impl Out {
     /// Takes the share requested with [`Out::more_work`], if any.
     pub fn take_more_work(&mut self) -> Option<u8> {
         self.more_work.take()
+    }
+
+    /// What replies wait for in the log file.
+    pub fn log_wait(&self) -> LogWait {
+        self.log_wait
     }
 
     /// Whether output is held until the end of the iteration.

@@ -30,6 +30,7 @@ impl<M: Machine> Executor<M> {
             self.perform(action);
         }
         self.pending.actions = actions;
+        self.services.files.send_log_operations(self.out.log_wait());
     }
 
     fn perform(&mut self, action: Action) {

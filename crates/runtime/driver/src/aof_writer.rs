@@ -2,20 +2,34 @@
 //!
 //! One thread appends in order. The other runs fsync, which can be slow and so does not block
 //! appends. Both share the descriptor table of the thread that opened the files.
+//!
+//! Waking a thread costs more than a small write. So appends that no reply waits for are collected
+//! and written together, and the first thread runs an fsync itself if all replies wait for that.
+
+mod queue;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use queue::{Queue, Requests, queue};
 
 use crate::affinity::{self, Group};
 use crate::allocator::counted;
 use crate::files::describe;
 use crate::notifications::{Notification, Notifier};
 use crate::offload::AbortOnPanic;
-use machine::{FileId, FileOp, FileOutput, Ticket};
+use machine::{FileError, FileId, FileOp, FileOutput, LogWait, Ticket};
+use queue::Operations;
 use rustix::io::Errno;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
+
+/// Appends are copied into one write up to this size, in bytes.
+const MAX_COMBINED: usize = 32 << 10;
 
 /// The open files. A file is inserted before its open is reported.
 pub(crate) type Open = Arc<Mutex<BTreeMap<FileId, Arc<File>>>>;
@@ -28,12 +42,17 @@ pub(crate) struct Work {
     pub(crate) _working: Sender<()>,
 }
 
-/// Starts both threads; the writer receives the operations from `asked`.
-pub(crate) fn start(asked: Receiver<(Ticket, FileOp)>, work: Work) -> io::Result<()> {
-    let (syncer, syncs) = channel();
-    let other = work.clone();
-    run("log-sync", move || sync(&syncs, &other))?;
-    run("log", move || write(&asked, &syncer, &work))
+/// Starts both threads.
+pub(crate) fn start(requests: Requests, work: Work) -> io::Result<()> {
+    let ((syncer, syncs), running_syncs) = (channel(), Arc::<AtomicUsize>::default());
+    let (other, running) = (work.clone(), Arc::clone(&running_syncs));
+    run("log-sync", move || sync(&syncs, &running, &other))?;
+    let mut writer = Writer { work, syncer, running_syncs, buffer: Vec::new() };
+    run("log", move || {
+        while let Some((operations, wait)) = requests.next() {
+            writer.perform(operations, wait);
+        }
+    })
 }
 
 fn run(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
@@ -45,32 +64,90 @@ fn run(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     Ok(())
 }
 
-fn write(asked: &Receiver<(Ticket, FileOp)>, syncer: &Sender<(Ticket, Arc<File>)>, work: &Work) {
-    for (ticket, op) in asked {
-        let FileOp::Sync { file } = op else {
-            work.report(ticket, work.perform(op));
-            continue;
-        };
-        match work.file(file) {
-            // The fsync thread reports the completion; it lives as long as this sender.
-            Ok(file) => drop(syncer.send((ticket, file))),
-            Err(error) => work.report(ticket, Err(error)),
+struct Writer {
+    work: Work,
+    syncer: Sender<(Ticket, Arc<File>)>,
+    /// The fsyncs that the other thread has yet to report.
+    running_syncs: Arc<AtomicUsize>,
+    /// The appends that are being combined.
+    buffer: Vec<u8>,
+}
+
+impl Writer {
+    /// Wakes the driver once, at the end.
+    fn perform(&mut self, operations: Operations, wait: LogWait) {
+        let (mut operations, mut tickets) = (operations.into_iter().peekable(), Vec::new());
+        while let Some((ticket, op)) = operations.next() {
+            tickets.push(ticket);
+            let result = match op {
+                FileOp::Append { file, data, range } => {
+                    let bytes = &data[range];
+                    let next_len = operations.peek().and_then(|(_, next)| append_len(next, file));
+                    let len = self.buffer.len() + bytes.len();
+                    if next_len.is_some_and(|next_len| len + next_len <= MAX_COMBINED) {
+                        self.buffer.extend_from_slice(bytes);
+                        continue;
+                    }
+                    self.append(file, bytes)
+                }
+                FileOp::Sync { file } if self.delegate_sync(ticket, file, wait) => {
+                    tickets.clear();
+                    continue;
+                }
+                op => self.work.perform(op),
+            };
+            let result = outcome(result);
+            for ticket in tickets.drain(..) {
+                self.work.notifier.send_lazily(Notification::FileDone(ticket, result.clone()));
+            }
         }
+        self.work.notifier.wake();
+    }
+
+    /// Passes an fsync to the other thread, unless this one should run it. Returns whether it has.
+    fn delegate_sync(&self, ticket: Ticket, file: FileId, wait: LogWait) -> bool {
+        // Fsyncs complete in their order, so none may overtake one on the other thread.
+        let is_needed = wait != LogWait::Sync || self.running_syncs.load(SeqCst) > 0;
+        let Some(file) = self.work.file(file).ok().filter(|_| is_needed) else { return false };
+        self.running_syncs.fetch_add(1, SeqCst);
+        self.syncer.send((ticket, file)).expect("the thread lives as long as this sender");
+        true
+    }
+
+    /// Writes the buffer, and then these bytes.
+    fn append(&mut self, file: FileId, bytes: &[u8]) -> io::Result<()> {
+        let bytes = if self.buffer.is_empty() {
+            bytes
+        } else {
+            self.buffer.extend_from_slice(bytes);
+            &self.buffer
+        };
+        let result = self.work.file(file).and_then(|file| (&*file).write_all(bytes));
+        self.buffer.clear();
+        result
     }
 }
 
-fn sync(syncs: &Receiver<(Ticket, Arc<File>)>, work: &Work) {
+/// The length of an operation if it appends to this file.
+fn append_len(op: &FileOp, to: FileId) -> Option<usize> {
+    match op {
+        FileOp::Append { file, range, .. } if *file == to => Some(range.len()),
+        _ => None,
+    }
+}
+
+fn outcome(result: io::Result<()>) -> Result<FileOutput, FileError> {
+    result.map(|()| FileOutput::Done).map_err(describe)
+}
+
+fn sync(syncs: &Receiver<(Ticket, Arc<File>)>, running: &AtomicUsize, work: &Work) {
     for (ticket, file) in syncs {
-        work.report(ticket, file.sync_data());
+        work.notifier.send(Notification::FileDone(ticket, outcome(file.sync_data())));
+        running.fetch_sub(1, SeqCst);
     }
 }
 
 impl Work {
-    fn report(&self, ticket: Ticket, result: io::Result<()>) {
-        let result = result.map(|()| FileOutput::Done).map_err(describe);
-        self.notifier.send(Notification::FileDone(ticket, result));
-    }
-
     /// Registers an opened file.
     pub(crate) fn put(&self, id: FileId, file: Arc<File>) {
         self.open.lock().unwrap_or_else(PoisonError::into_inner).insert(id, file);
@@ -83,7 +160,7 @@ impl Work {
 
     fn perform(&self, op: FileOp) -> io::Result<()> {
         match op {
-            FileOp::Append { file, data, range } => (&*self.file(file)?).write_all(&data[range]),
+            FileOp::Sync { file } => self.file(file)?.sync_data(),
             FileOp::Truncate { file, len } => {
                 let file = self.file(file)?;
                 file.set_len(len)?;

@@ -1,4 +1,4 @@
-//! The file I/O thread, which performs operations sequentially. The AOF has its own: see `logs`.
+//! The file I/O thread, which performs operations sequentially. The AOF has its own: see `aof_writer`.
 //!
 //! The state machine waits for its results, so it keeps normal priority and splits CPU-heavy work
 //! into small steps instead.
@@ -10,7 +10,7 @@ use crate::notifications::{Notification, Notifier};
 use crate::offload::AbortOnPanic;
 use crate::scheduling::{reduce_timer_slack, sleep_micros};
 use crate::sys::{start_writeback, unshare_fd_table};
-use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, OpenMode, Ticket};
+use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, LogWait, OpenMode, Ticket};
 use rustix::fs::{Advice, FlockOperation, fadvise, flock};
 use rustix::io::Errno;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +35,7 @@ const BATCH: usize = 1 << 20;
 /// The driver's handle to the file threads.
 pub(crate) struct Files {
     /// Channels to the general file thread and to the AOF thread.
-    senders: Option<[Sender<(Ticket, FileOp)>; 2]>,
+    senders: Option<(Sender<(Ticket, FileOp)>, aof_writer::Queue)>,
     /// The files opened with `OpenMode::Log`.
     logs: BTreeSet<FileId>,
     /// Disconnects when the threads have finished.
@@ -49,7 +49,7 @@ impl Files {
             return Ok(Files { senders: None, logs: BTreeSet::new(), done: channel().1 });
         };
         let (sender, receiver) = channel::<(Ticket, FileOp)>();
-        let (for_logs, of_logs) = channel::<(Ticket, FileOp)>();
+        let (for_logs, of_logs) = aof_writer::queue();
         let (working, done) = channel();
         let (beginning, begun) = channel::<()>();
         thread::Builder::new().name("files".into()).spawn(move || {
@@ -84,7 +84,7 @@ impl Files {
         // Nothing is sent: this returns once the thread has its own descriptor table, which then
         // excludes sockets opened later.
         let _ = begun.recv();
-        Ok(Files { senders: Some([sender, for_logs]), logs: BTreeSet::new(), done })
+        Ok(Files { senders: Some((sender, for_logs)), logs: BTreeSet::new(), done })
     }
 
     /// Submits an operation; its completion arrives as a `Notification`.
@@ -100,9 +100,19 @@ impl Files {
             }
             _ => false,
         };
-        let senders = self.senders.as_ref().expect("the file thread is running");
-        let sent = senders[usize::from(of_log)].send((ticket, op));
-        sent.expect("the thread lives as long as this end");
+        let (sender, log) = self.senders.as_mut().expect("the file thread is running");
+        if of_log {
+            log.push(ticket, op);
+        } else {
+            sender.send((ticket, op)).expect("the thread lives as long as this end");
+        }
+    }
+
+    /// Passes the operations that one call has submitted for the AOF to its thread, together.
+    pub(crate) fn send_log_operations(&mut self, wait: LogWait) {
+        if let Some((_, log)) = &mut self.senders {
+            log.send(wait);
+        }
     }
 
     /// Waits for all submitted operations.
@@ -118,7 +128,7 @@ struct Worker {
     dir: PathBuf,
     open: BTreeMap<FileId, File>,
     /// Operations for the AOF thread, which starts when the first such file is opened.
-    logs: Option<Receiver<(Ticket, FileOp)>>,
+    logs: Option<aof_writer::Requests>,
     work: aof_writer::Work,
     /// Bytes written since the last sleep.
     unrested: usize,

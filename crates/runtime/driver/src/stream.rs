@@ -38,6 +38,10 @@ impl Stream for Socket {
     }
 
     fn write_pieces(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
+        // A held reply is usually one piece, for which `send` is cheaper.
+        if let [piece] = pieces {
+            return self.write(piece);
+        }
         let mut control = SendAncillaryBuffer::default();
         Ok(rustix::net::sendmsg(&self.0, pieces, &mut control, SendFlags::NOSIGNAL)?)
     }

@@ -146,7 +146,9 @@ impl Node {
             out.act(Action::Stall { span: self.switches.slow_writes });
         }
         let saving = self.snapshot.is_running();
-        self.files.aof_mut().write(&self.stream, &self.config.aof, saving, now, out);
+        let accepts_writes = !(self.role.is_replicating() && self.config.replica.read_only);
+        let state = (saving, accepts_writes);
+        self.files.aof_mut().write(&self.stream, &self.config.aof, state, now, out);
         self.files.aof_mut().update_pressure(&mut self.sessions, out);
         if self.files.may_reload() {
             return self.begin_reload(now, out);

@@ -28,7 +28,8 @@ use backpressure::Pressure;
 pub(crate) use dir_check::{DirCheckResult, DirChecks};
 use discovery::{Discovered, Discovery};
 use machine::{
-    FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, Now, OpenMode, Out, Ticket,
+    FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, LogWait, Now, OpenMode, Out,
+    Ticket,
 };
 use op_sequence::{OpSequence, Step};
 pub(crate) use rewrite::RewriteStatus;
@@ -583,7 +584,7 @@ impl Aof {
         &mut self,
         stream: &ReplicationStream,
         config: &config::Aof,
-        saving: bool,
+        (saving, accepts_writes): (bool, bool),
         now: Now,
         out: &mut Out,
     ) {
@@ -592,6 +593,11 @@ impl Aof {
         let policy =
             if saving && config.no_fsync_on_rewrite { FsyncPolicy::No } else { config.policy() };
         self.fsync_always = policy == FsyncPolicy::Always;
+        out.set_log_wait(match (self.fsync_always, accepts_writes) {
+            (true, _) => LogWait::Sync,
+            (false, true) => LogWait::Append,
+            (false, false) => LogWait::Nothing,
+        });
         let is_late = policy == FsyncPolicy::EverySecond && writer.sync_is_late(now.mono);
         self.pressure.delayed_syncs += u64::from(is_late);
         writer.watch_progress(policy, now.mono);
