@@ -18,6 +18,7 @@ mod options;
 mod peers;
 mod proxies;
 mod release;
+mod replica_set;
 mod report;
 mod scheduled_writer;
 mod sweep;
@@ -61,6 +62,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     match &options.instead {
         Instead { workloads: true, .. } => workloads::run(options),
         Instead { release: Some(release), .. } => release::run(options, release),
+        Instead { replica_set: true, .. } => replica_set::run(options),
         Instead { sweep: true, .. } => sweep::run(options),
         Instead { deployed: true, .. } => deployed::run(options),
         Instead { migration: true, .. } => migration::run(options),

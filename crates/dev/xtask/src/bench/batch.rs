@@ -36,9 +36,9 @@ impl Batch {
         Self { bytes, digits_at }
     }
 
-    /// Ends the pipeline with `WAIT 1 0`.
-    pub(crate) fn append_wait(&mut self) {
-        self.bytes.extend_from_slice(b"*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n");
+    /// Ends the pipeline with commands such as `WAIT 1 0`.
+    pub(crate) fn append_wait(&mut self, lines: &[&str]) {
+        self.bytes.extend(testkit::client::requests(lines.iter().copied()));
     }
 
     /// Gives every command its next key.
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn drawing_keys_leaves_a_final_wait_intact() {
         let mut batch = Batch::new(Operation::Set, 2, b"", 0);
-        batch.append_wait();
+        batch.append_wait(&["WAIT 1 0"]);
         batch.draw(&mut Keys::random(1_000_000, 1));
         assert!(batch.bytes().ends_with(&testkit::client::requests(["WAIT 1 0"])));
     }

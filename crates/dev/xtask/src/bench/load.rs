@@ -9,6 +9,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use hdrhistogram::Histogram;
 use rustix::buffer::spare_capacity;
 use rustix::event::{Timespec, epoll};
 use rustix::fd::OwnedFd;
@@ -27,8 +28,22 @@ pub(crate) struct Load {
     epoll: OwnedFd,
     links: Vec<Link>,
     buffer: Vec<u8>,
-    /// Every pipeline of SETs ends with a WAIT for one replica, which is not counted as a command.
-    pub(crate) waits_for_replica: bool,
+    /// Ends every pipeline of SETs, and is not counted as a command.
+    pub(crate) wait: Option<Wait>,
+    /// If present, it gets the nanoseconds that each pipeline of the last run has taken.
+    pub(crate) latencies: Option<Histogram<u64>>,
+}
+
+/// Commands that wait for replicas, and their replies.
+#[derive(Clone, Copy)]
+pub(crate) struct Wait(&'static [&'static str], &'static str);
+
+impl Wait {
+    pub(crate) const ONE_REPLICA: Wait = Wait(&["WAIT 1 0"], ":1\r\n");
+    /// A Valkey replica reports an fsync only with its next acknowledgement. Without the WAIT
+    /// before it, each WAITAOF would therefore take a second.
+    pub(crate) const THREE_DISKS: Wait =
+        Wait(&["WAIT 2 0", "WAITAOF 1 2 0"], ":2\r\n*2\r\n:1\r\n:2\r\n");
 }
 
 struct Link {
@@ -42,6 +57,7 @@ struct Link {
     awaited: usize,
     /// Present in a mixed load.
     hits: Option<Hits>,
+    began: Instant,
 }
 
 /// One case, ready to be run over a [`Load`].
@@ -72,9 +88,10 @@ impl Load {
                 None => Box::new(plain),
             };
             let batch = Batch::new(Operation::Get, 0, b"", 0);
-            links.push(Link { stream, socket, batch, written: 0, awaited: 0, hits: None });
+            let began = Instant::now();
+            links.push(Link { stream, socket, batch, written: 0, awaited: 0, hits: None, began });
         }
-        Ok(Self { epoll, links, buffer: vec![0; 256 << 10], waits_for_replica: false })
+        Ok(Self { epoll, links, buffer: vec![0; 256 << 10], wait: None, latencies: None })
     }
 
     /// Creates a typical application user, and authenticates every connection as it.
@@ -95,7 +112,7 @@ impl Load {
     /// for byte.
     pub(crate) fn verify(&mut self, work: &mut Work<'_>) -> Result<()> {
         let Case { operation, depth } = work.case;
-        let (expected, waits) = (self.expected_replies(work), self.waits_after(operation));
+        let (expected, wait) = (self.expected_replies(work), self.wait_after(operation));
         let mut replies = vec![0; expected.len()];
         for (client, link) in self.links.iter_mut().enumerate() {
             link.batch = Batch::new(operation, depth, work.value, client);
@@ -103,8 +120,8 @@ impl Load {
             if link.hits.is_some() {
                 continue;
             }
-            if waits {
-                link.batch.append_wait();
+            if let Some(Wait(lines, _)) = wait {
+                link.batch.append_wait(lines);
             }
             link.batch.draw(work.keys);
             link.socket.set_nonblocking(false)?;
@@ -119,15 +136,15 @@ impl Load {
         Ok(())
     }
 
-    fn waits_after(&self, operation: Operation) -> bool {
-        self.waits_for_replica && operation == Operation::Set
+    fn wait_after(&self, operation: Operation) -> Option<Wait> {
+        self.wait.filter(|_| operation == Operation::Set)
     }
 
     /// The replies to one pipeline.
     fn expected_replies(&self, work: &Work<'_>) -> Vec<u8> {
         let mut replies = expected_reply(work.case.operation, work.value).repeat(work.case.depth);
-        if self.waits_after(work.case.operation) {
-            replies.extend_from_slice(b":1\r\n");
+        if let Some(Wait(_, reply)) = self.wait_after(work.case.operation) {
+            replies.extend_from_slice(reply.as_bytes());
         }
         replies
     }
@@ -140,6 +157,7 @@ impl Load {
         let batches = requests.div_ceil(depth as u64);
         let mut to_send = batches;
         let mut to_finish = batches;
+        self.latencies.iter_mut().for_each(Histogram::reset);
         let start = Instant::now();
         for link in &mut self.links {
             if to_send > 0 {
@@ -157,6 +175,9 @@ impl Load {
                     continue;
                 }
                 to_finish -= 1;
+                if let Some(latencies) = &mut self.latencies {
+                    latencies.record(link.began.elapsed().as_nanos() as u64)?;
+                }
                 if to_send > 0 {
                     to_send -= 1;
                     link.begin(work.keys, expect.bytes)?;
@@ -236,6 +257,7 @@ impl Link {
         self.batch.draw(keys);
         self.written = 0;
         self.awaited = awaited;
+        self.began = Instant::now();
         self.write()
     }
 

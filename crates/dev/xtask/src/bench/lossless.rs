@@ -6,7 +6,7 @@
 
 use anyhow::{Result, ensure};
 
-use super::load::Load;
+use super::load::{Load, Wait};
 use super::measure::{self, Metrics};
 use super::options::{Case, Options};
 use super::{peers, report};
@@ -58,7 +58,9 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     lossless::enable(primary, [primary, &replicas[LOSSLESS], &witness[0]])?;
     try_wait_until("the replica is in sync", || is_lossless(primary))?;
 
-    let prepare = |index: usize, load: &mut Load| load.waits_for_replica = index == VALKEY_WAIT;
+    let prepare = |index: usize, load: &mut Load| {
+        load.wait = (index == VALKEY_WAIT).then_some(Wait::ONE_REPLICA)
+    };
     // A lagging replica would take CPU time from the next sample.
     let settle = |index: usize, primary: &Server| {
         ensure!(index != LOSSLESS || is_lossless(primary)?, "the replica has left the in-sync set");

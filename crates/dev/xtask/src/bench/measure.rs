@@ -130,15 +130,23 @@ pub(crate) fn sample(
     servers: &[Server],
     load: &mut Load,
 ) -> Result<Sample> {
-    let cpu_time = || servers.iter().map(|own| cpu::used_by(own.pid())).sum::<Result<Duration>>();
     let mut keys = Keys::random(shape.keys, u64::from(servers[0].port));
     let mut work = Work { case, value, keys: &mut keys };
     let requests = case.requests(shape.seconds);
     load.verify(&mut work)?;
     // Warms up the caches with 5% of the requests, which are not measured.
     load.run(&mut work, requests / 20)?;
+    sample_during(servers, || load.run(&mut work, requests))
+}
+
+/// Measures these servers during `run`, which returns its commands and their duration.
+pub(crate) fn sample_during(
+    servers: &[Server],
+    run: impl FnOnce() -> Result<(u64, Duration)>,
+) -> Result<Sample> {
+    let cpu_time = || servers.iter().map(|own| cpu::used_by(own.pid())).sum::<Result<Duration>>();
     let before = cpu_time()?;
-    let (commands, elapsed) = load.run(&mut work, requests)?;
+    let (commands, elapsed) = run()?;
     std::thread::sleep(SETTLING_TIME);
     let used = cpu_time()?.saturating_sub(before);
     Ok(Sample {

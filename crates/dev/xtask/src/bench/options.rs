@@ -68,6 +68,9 @@ pub(crate) struct Instead {
     /// Compare deployments and their proxy ports with those of this `holdfast` binary instead
     #[arg(long, value_name = "PATH", conflicts_with_all = ["acl", "tls"])]
     pub(crate) release: Option<PathBuf>,
+    /// Compare a replica set with a Valkey primary and two replicas, also behind HAProxy
+    #[arg(long, conflicts_with_all = ["acl", "tls", "connections"])]
+    pub(crate) replica_set: bool,
     /// Compare this many I/O threads with one, in Holdfast and in Valkey
     #[arg(long, value_name = "N", conflicts_with = "tls")]
     pub(crate) threads: Option<u8>,
