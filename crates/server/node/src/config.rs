@@ -54,6 +54,9 @@ use store::rdb::Loader;
 use store::thresholds::Thresholds;
 use wire::glob;
 
+/// The default of `repl-backlog-size`.
+pub(crate) const DEFAULT_BACKLOG_SIZE: u64 = 1 << 20;
+
 /// The current configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -470,7 +473,7 @@ impl Default for Config {
             deployment: Deployment::default(),
             repl_timeout: 60,
             repl_ping_period: 10,
-            repl_backlog_size: 1 << 20,
+            repl_backlog_size: DEFAULT_BACKLOG_SIZE,
             rdb: Rdb::default(),
             memory: Memory::default(),
             clients: Clients::default(),

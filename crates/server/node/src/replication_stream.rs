@@ -480,6 +480,13 @@ impl ReplicationStream {
         }
     }
 
+    /// Sets what the backlog keeps beyond its size.
+    pub(crate) fn extend_backlog(&mut self, extension: replication::Extension, now: Instant) {
+        if let Some(backlog) = &mut self.backlog {
+            backlog.extend(extension, now);
+        }
+    }
+
     /// Trims the backlog to its size, without regard to readers.
     pub(crate) fn trim(&mut self) {
         if let Some(backlog) = &mut self.backlog {

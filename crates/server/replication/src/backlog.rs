@@ -2,18 +2,33 @@
 //! replicas.
 //!
 //! A replica's output buffer is an offset into the backlog. Bytes that a slow replica still needs
-//! are retained beyond `repl-backlog-size`, once for all replicas.
+//! are retained beyond `repl-backlog-size`, once for all replicas. So are the bytes of its
+//! [`Extension`].
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
+use machine::{Instant, Span};
 
 /// Bounds of the chunk size, which is 1/16 of the initial backlog size. Together with the `Arc`
 /// header, each bound is exactly an allocator size class.
 const CHUNK: (u64, u64) = ((16 << 10) - COUNTS, (64 << 10) - COUNTS);
 /// Size of the two reference counts at the start of an `Arc` allocation.
 const COUNTS: u64 = 2 * size_of::<usize>() as u64;
+
+/// How long an extended backlog keeps each write. That covers a failover, after which replicas and
+/// backups continue from the new primary.
+const RECENT: Span = Span::secs(15);
+
+/// What a backlog keeps beyond its size, for readers that are expected to return.
+#[derive(Clone, Copy, Default)]
+pub struct Extension {
+    /// The most bytes in the backlog. Up to its size, this has no effect.
+    pub max_len: u64,
+    /// A replica is missing, so the writes are kept for longer than usual.
+    pub awaits_replica: bool,
+}
 
 /// A chunked buffer of the most recent bytes of the replication stream.
 pub struct Backlog {
@@ -29,6 +44,10 @@ pub struct Backlog {
     /// The bytes before this offset are from an earlier process, and only backups may read them.
     restored_until: Option<u64>,
     limit: u64,
+    /// See [`Extension::max_len`].
+    extended_limit: u64,
+    /// The end at recent times, oldest first. The extension begins at the first of them.
+    recent_ends: VecDeque<(Instant, u64)>,
 }
 
 /// A contiguous part of the backlog.
@@ -67,6 +86,8 @@ impl Backlog {
             start: position,
             restored_until: None,
             limit,
+            extended_limit: 0,
+            recent_ends: VecDeque::new(),
         }
     }
 
@@ -109,6 +130,26 @@ impl Backlog {
         self.limit = limit;
     }
 
+    /// The most bytes that a partial resync may have to send at once.
+    pub fn extended_limit(&self) -> u64 {
+        self.extended_limit.max(self.limit)
+    }
+
+    /// Sets what is kept beyond the size. It has to be called several times a second.
+    pub fn extend(&mut self, extension: Extension, now: Instant) {
+        self.extended_limit = extension.max_len;
+        // The oldest end stays while a replica is awaited.
+        let kept = usize::from(extension.awaits_replica);
+        while self.recent_ends.get(kept + 1).is_some_and(|(time, _)| *time + RECENT <= now) {
+            self.recent_ends.remove(kept);
+        }
+        if extension.max_len <= self.limit {
+            self.recent_ends = VecDeque::new();
+        } else {
+            self.recent_ends.push_back((now, self.end()));
+        }
+    }
+
     /// Returns the memory used, in bytes.
     pub fn footprint(&self) -> usize {
         /// Size of the `Arc` header.
@@ -149,10 +190,11 @@ impl Backlog {
         }
     }
 
-    /// Discards bytes beyond the size limit, except those from `needed` (the slowest replica's
-    /// offset) on. Bytes retained for that replica are available to any partial resync.
+    /// Discards bytes beyond the size limit and the extension, except those from `needed` (the
+    /// slowest replica's offset) on. All retained bytes are available to any partial resync.
     pub fn trim(&mut self, needed: Option<u64>) {
-        let history = self.end().saturating_sub(self.limit);
+        let recent = self.recent_ends.front().map_or(0, |(_, offset)| self.end() - offset);
+        let history = self.end().saturating_sub(recent.min(self.extended_limit).max(self.limit));
         let keep = needed.map_or(history, |needed| needed.min(history)).max(self.start);
         self.start = keep;
         let chunk = self.chunk as u64;
@@ -196,6 +238,27 @@ mod tests {
         assert!(!backlog.contains(200_999));
         assert!(!backlog.contains(301_001));
         assert!(backlog.footprint() < 300_000);
+    }
+
+    #[test]
+    fn an_extension_keeps_recent_writes_and_those_that_a_missing_replica_lacks() {
+        let (mut backlog, mut now) = (Backlog::new(0, 1000), Instant(0));
+        let mut kept_after = |seconds, max_len, awaits_replica| {
+            for _ in 0..seconds {
+                now = now + Span::secs(1);
+                backlog.push(&[0; 1000]);
+                backlog.extend(Extension { max_len, awaits_replica }, now);
+                backlog.trim(None);
+            }
+            assert!(backlog.recent_ends.len() <= 17);
+            backlog.end() - backlog.start()
+        };
+        assert_eq!(kept_after(60, 0, true), 1000);
+        assert_eq!(kept_after(60, 100_000, false), 15_000);
+        assert_eq!(kept_after(60, 100_000, true), 75_000);
+        assert_eq!(kept_after(60, 100_000, true), 100_000);
+        assert_eq!(kept_after(1, 100_000, false), 15_000);
+        assert_eq!(kept_after(1, 5000, false), 5000);
     }
 
     #[test]

@@ -23,7 +23,7 @@ mod replicas;
 mod replication_id;
 
 pub use ack::AckOffsets;
-pub use backlog::{Backlog, BacklogSlice};
+pub use backlog::{Backlog, BacklogSlice, Extension};
 pub use connector::Target;
 pub use copy_report::{COPY_LOST, CopyReport, NO_PRIMARY_LINK};
 pub use data_report::{Claim, loss_error};

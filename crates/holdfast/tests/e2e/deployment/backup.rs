@@ -35,6 +35,32 @@ fn its_log_has_no_gap_when_all_servers_restart() {
     }
 }
 
+/// The writes during each restart exceed `repl-backlog-size`, but not a quarter of the data.
+#[test]
+fn a_rolling_restart_needs_no_full_resync_and_leaves_no_gap() {
+    let mut set = Deployment::start(3, "deployment-replicas 2\nsave 3600 1");
+    let (target, dir, megabyte) = (Server::start(), TestDir::new(), "v".repeat(1 << 20));
+    expect(set.proxy(0), "SETRANGE data 60000000 v", ":60000001");
+    let mut follower = follow(set.first, &dir, &["--pass", PASSWORD]);
+    for index in 0..3 {
+        let mut client = connect(set.proxy((index + 1) % 3));
+        set.stop(&[index]);
+        for _ in 0..3 {
+            client.ok(&format!("SET large {megabyte}"));
+        }
+        client.integer("INCR count");
+        set.servers[index].restart();
+        set.settle();
+        let log = set.servers[index].process.log();
+        assert!(log.contains("Successful partial resync") && !log.contains("Full resync"), "{log}");
+    }
+    wait_for_archive(&dir);
+    assert!(!follower.log().contains("gap"), "{}", follower.log());
+    follower.kill();
+    restore(&dir, target.port, &[], 0);
+    assert_eq!(target.client().line("GET count"), "3");
+}
+
 #[test]
 fn its_users_and_settings_reach_all_servers_of_another_deployment() {
     let (source, target) = (Deployment::start(3, ""), Deployment::start(4, TWO_SHARDS));

@@ -38,6 +38,8 @@ pub(crate) struct LimitContext<'n> {
     pub(crate) config: &'n Config,
     /// The current replication offset.
     pub(crate) end: u64,
+    /// The most bytes that the backlog offers to a partial resync.
+    pub(crate) backlog_limit: u64,
 }
 
 impl LimitContext<'_> {
@@ -65,10 +67,9 @@ impl LimitContext<'_> {
         let limits = self.config.clients.output;
         match kind {
             // A limit below the backlog size would abort a partial resync that has just started.
-            ClientType::Replica if limits.replica.hard > 0 => OutputLimit {
-                hard: limits.replica.hard.max(self.config.repl_backlog_size),
-                ..limits.replica
-            },
+            ClientType::Replica if limits.replica.hard > 0 => {
+                OutputLimit { hard: limits.replica.hard.max(self.backlog_limit), ..limits.replica }
+            }
             ClientType::Replica => limits.replica,
             ClientType::Pubsub => limits.pubsub,
             ClientType::Normal | ClientType::Primary => limits.normal,

@@ -5,10 +5,12 @@
 //! commands, expiry, eviction and MIGRATE.
 
 use super::notifications::INVALIDATING_EVENTS;
+use crate::config::DEFAULT_BACKLOG_SIZE;
 use crate::node::Node;
 use crate::replication_stream::Change;
 use authority::access::Operation;
 use machine::{Now, Out, Span};
+use replication::Extension;
 use store::effects::EffectsSummary;
 use store::events::{Event, EventClasses};
 use store::keyspace::Reclaimed;
@@ -183,8 +185,22 @@ impl Node {
         }
     }
 
-    /// Frees the backlog when it has been unused for `repl-backlog-ttl`.
+    /// What the backlog of a deployment's member keeps, so that restarts need no full resync. A
+    /// restart takes longer the more data there is, and so does the full resync that this avoids.
+    fn backlog_extension(&self) -> Extension {
+        if !self.is_member() || self.config.repl_backlog_size < DEFAULT_BACKLOG_SIZE {
+            return Extension::default();
+        }
+        let used = self.memory.counted();
+        let free = self.metrics.capacity.usable().saturating_sub(used);
+        let copies = self.lossless.protocol().record().map_or(0, |record| record.members.len());
+        let awaits_replica = copies as u64 <= self.config.deployment.replicas;
+        Extension { max_len: (used / 4).min(free / 2), awaits_replica }
+    }
+
+    /// Sizes the backlog, and frees it when it has been unused for `repl-backlog-ttl`.
     pub(crate) fn check_backlog(&mut self, now: Now, out: &mut Out) {
+        self.stream.extend_backlog(self.backlog_extension(), now.mono);
         let read = self.replica_links.has_readers()
             || self.files.aof().is_enabled()
             || self.slot_export.is_some();

@@ -201,6 +201,7 @@ impl Node {
             replica_links: &self.replica_links,
             config: &self.config,
             end: self.stream.end(),
+            backlog_limit: self.stream.backlog().map_or(0, replication::Backlog::extended_limit),
         };
         (&mut self.limits, clients)
     }

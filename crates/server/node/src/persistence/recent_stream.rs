@@ -120,7 +120,8 @@ impl RecentStream {
     pub(crate) fn field(stream: &ReplicationStream) -> Option<(&'static str, String)> {
         let backlog = stream.backlog().filter(|_| stream.can_partial_resync())?;
         let mut text = format!("{} ", stream.earlier_ids());
-        let mut offset = backlog.history_start().max(backlog.end().saturating_sub(MAX_SAVED));
+        let first = backlog.end().saturating_sub(MAX_SAVED.min(backlog.limit()));
+        let mut offset = backlog.history_start().max(first);
         while let Some(slice) = backlog.at(offset) {
             offset += slice.len() as u64;
             let bytes = match &slice {

@@ -130,7 +130,9 @@ fn partial_standby(report: &mut Report<'_>, shard: &Shard) {
 fn backlog(report: &mut Report<'_>, shard: &Shard) {
     let primary = &report.deployment.nodes[shard.primary];
     let measured = primary.reading().and_then(|reading| {
-        Some((reading.info.number("repl_backlog_size")?, reading.load?.written?))
+        // The members of a deployment keep more than that size.
+        let held = reading.info.number("repl_backlog_histlen").unwrap_or(0);
+        Some((reading.info.number("repl_backlog_size")?.max(held), reading.load?.written?))
     });
     let Some((backlog, rate)) = measured else { return };
     if (backlog as f64) < rate * MIN_BACKLOG_SECONDS {
