@@ -34,10 +34,10 @@ const METRICS_PERIOD: [Span; 2] = [Span::millis(90), Span::millis(110)];
 /// An iteration ends after reading for this long, so that replies do not wait for all ready
 /// connections. The next iteration continues with them.
 const LONG_TURN: Span = Span::micros(500);
-/// If there are many ready connections, the links to other servers are read in between: at most at
-/// this interval, and so rarely that they take one part in this many of the time.
+/// While many connections are ready, the links to other servers are read in between, at this
+/// interval. A proxy may have thousands of links, so each link adds to the interval.
 const LINK_INTERVAL: Span = Span::millis(2);
-const LINK_TIME_DIVISOR: u64 = 50;
+const INTERVAL_PER_LINK: Span = Span::micros(50);
 
 /// An event raised while another was being handled, and deferred.
 pub(crate) enum DeferredEvent {
@@ -112,6 +112,8 @@ struct Schedule {
     wakes_at: Instant,
     /// When the process metrics were last measured.
     measured_at: Instant,
+    /// The earliest time for [`Executor::read_links`].
+    links_due: Instant,
     measures_process: bool,
     background: WorkBudget,
 }
@@ -169,6 +171,7 @@ impl<M: Machine> Executor<M> {
                 clock: Clock::new(),
                 wakes_at: Instant(0),
                 measured_at: Instant(0),
+                links_due: Instant(0),
                 measures_process: options.measures_process,
                 background: WorkBudget::new(),
             },
@@ -333,8 +336,8 @@ impl<M: Machine> Executor<M> {
     /// Reads each ready connection once, over as many iterations as needed.
     pub(crate) fn read_ready(&mut self) {
         self.round.since = monotonic();
-        let (mut left, mut links_due) =
-            (self.pending.ready.len(), self.round.since + LINK_INTERVAL);
+        self.schedule.links_due = self.schedule.links_due.max(self.round.since + LINK_INTERVAL);
+        let mut left = self.pending.ready.len();
         while left > 0 || !self.is_batch_delivered() {
             if self.is_batch_delivered() {
                 left -= self.read_batch(left);
@@ -346,28 +349,29 @@ impl<M: Machine> Executor<M> {
                     return;
                 }
                 self.begin_turn();
-                if links_due <= self.now.mono && self.is_batch_delivered() {
-                    links_due = self.read_links();
+                if self.schedule.links_due <= self.now.mono && self.is_batch_delivered() {
+                    self.read_links();
                 }
             }
         }
     }
 
-    /// Reads the outgoing connections, those of replicas, and the results of other threads. Behind
-    /// thousands of clients, they would look like a slow network or disk. Returns when that is due
-    /// again.
+    /// Reads the outgoing connections, those of replicas, and the results of other threads. If they
+    /// waited for thousands of clients, the network or the disk would seem slow.
     #[cold]
-    fn read_links(&mut self) -> Instant {
+    fn read_links(&mut self) {
         // With I/O threads, the main thread polls between their batches.
-        if self.threads.is_empty() {
-            self.take_notes();
-            for id in self.conns.select(|id, conn| conn.is_outgoing() || self.out.is_first(id)) {
-                self.read(id);
-                self.deliver_batch();
-            }
+        if !self.threads.is_empty() {
+            return;
         }
-        let now = monotonic();
-        now + LINK_INTERVAL.max(Span(now.since(self.now.mono).0 * LINK_TIME_DIVISOR))
+        self.take_notes();
+        let links = self.conns.select(|id, conn| conn.is_outgoing() || self.out.is_first(id));
+        let interval = Span(LINK_INTERVAL.0 + INTERVAL_PER_LINK.0 * links.len() as u64);
+        for id in links {
+            self.read(id);
+            self.deliver_batch();
+        }
+        self.schedule.links_due = monotonic() + interval;
     }
 
     /// Whether this iteration has used up its reading time.

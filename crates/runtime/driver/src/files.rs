@@ -1,4 +1,4 @@
-//! The file I/O thread, which performs operations sequentially. The AOF has its own: see `aof_writer`.
+//! The file I/O thread, which performs operations sequentially. The AOF has its own: `aof_writer`.
 //!
 //! The state machine waits for its results, so it keeps normal priority and splits CPU-heavy work
 //! into small steps instead.

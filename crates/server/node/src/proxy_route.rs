@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// How long a primary that is about to be replaced waits for the other members to learn of that.
 const NOTICE_TIMEOUT: Span = Span::millis(20);
-/// Restricted users can hold the pops for one part in this many of the time, on average.
+/// On average, restricted users can hold the pops for a quarter of the time.
 const LIMITED_HOLD_FACTOR: u64 = 4;
 /// The time over which that average is taken.
 const LIMITED_HOLD_WINDOW: Span = Span::secs(30);

@@ -48,6 +48,8 @@ pub struct Backlog {
     extended_limit: u64,
     /// The end at recent times, oldest first. The extension begins at the first of them.
     recent_ends: VecDeque<(Instant, u64)>,
+    /// The awaited replica has missed far more than the extension holds.
+    has_given_up: bool,
 }
 
 /// A contiguous part of the backlog.
@@ -88,6 +90,7 @@ impl Backlog {
             limit,
             extended_limit: 0,
             recent_ends: VecDeque::new(),
+            has_given_up: false,
         }
     }
 
@@ -138,8 +141,10 @@ impl Backlog {
     /// Sets what is kept beyond the size. It has to be called several times a second.
     pub fn extend(&mut self, extension: Extension, now: Instant) {
         self.extended_limit = extension.max_len;
-        // The oldest end stays while a replica is awaited.
-        let kept = usize::from(extension.awaits_replica);
+        // The oldest end stays while a replica is awaited, until that clearly needs a full resync.
+        let is_hopeless = self.has_given_up || self.recent_len() / 2 > extension.max_len;
+        self.has_given_up = extension.awaits_replica && is_hopeless;
+        let kept = usize::from(extension.awaits_replica && !self.has_given_up);
         while self.recent_ends.get(kept + 1).is_some_and(|(time, _)| *time + RECENT <= now) {
             self.recent_ends.remove(kept);
         }
@@ -148,6 +153,11 @@ impl Backlog {
         } else {
             self.recent_ends.push_back((now, self.end()));
         }
+    }
+
+    /// The bytes that the extension would keep without its limit.
+    fn recent_len(&self) -> u64 {
+        self.recent_ends.front().map_or(0, |(_, offset)| self.end() - offset)
     }
 
     /// Returns the memory used, in bytes.
@@ -193,8 +203,8 @@ impl Backlog {
     /// Discards bytes beyond the size limit and the extension, except those from `needed` (the
     /// slowest replica's offset) on. All retained bytes are available to any partial resync.
     pub fn trim(&mut self, needed: Option<u64>) {
-        let recent = self.recent_ends.front().map_or(0, |(_, offset)| self.end() - offset);
-        let history = self.end().saturating_sub(recent.min(self.extended_limit).max(self.limit));
+        let len = self.recent_len().min(self.extended_limit).max(self.limit);
+        let history = self.end().saturating_sub(len);
         let keep = needed.map_or(history, |needed| needed.min(history)).max(self.start);
         self.start = keep;
         let chunk = self.chunk as u64;
@@ -258,7 +268,9 @@ mod tests {
         assert_eq!(kept_after(60, 100_000, true), 75_000);
         assert_eq!(kept_after(60, 100_000, true), 100_000);
         assert_eq!(kept_after(1, 100_000, false), 15_000);
+        assert_eq!(kept_after(250, 100_000, true), 15_000);
         assert_eq!(kept_after(1, 5000, false), 5000);
+        assert_eq!(kept_after(30, 100_000, true), 35_000);
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! `--replica-set`: the recommended deployment, compared with a Valkey primary and two replicas.
 //!
 //! All servers and proxies share the server's core, and their CPU time is added up. With
-//! `appendfsync always`, Valkey's clients wait for the fsyncs, for the guarantee that Holdfast's have. With
-//! `everysec` they wait for no replica, as most applications do.
+//! `appendfsync always`, Valkey's clients wait for all fsyncs, as Holdfast's do. With `everysec`
+//! they wait for no replica, as in most applications.
 
 use super::batch::{self, Keys};
 use super::load::{Load, Wait, Work};
@@ -129,8 +129,16 @@ fn haproxy(primary: u16) -> Result<Server> {
     let dir = TestDir::new();
     let file = dir.path("haproxy.cfg");
     let configuration = format!(
-        "global\n nbthread 1\n maxconn 2000\nlisten valkey\n mode tcp\n bind 127.0.0.1:\"$PORT\"\n \
-         timeout connect 5s\n timeout client 1h\n timeout server 1h\n server primary 127.0.0.1:{primary}\n"
+        "global
+         nbthread 1
+         maxconn 2000
+         listen valkey
+         mode tcp
+         bind 127.0.0.1:\"$PORT\"
+         timeout connect 5s
+         timeout client 1h
+         timeout server 1h
+         server primary 127.0.0.1:{primary}\n"
     );
     std::fs::write(&file, configuration)?;
     Server::try_run(dir, |_, port| {

@@ -74,7 +74,7 @@ fn a_stop_during_an_outage_waits_for_the_upload_unless_it_is_repeated() {
     let mut follower = follow(&site, &bucket, &["--snapshot-every", "1s"]);
     stop_during_outage(&mut follower);
     follower.signal(Signal::TERM);
-    assert!(follower.wait().success());
+    assert_eq!(follower.wait().code(), Some(1));
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! The operations on their way to the AOF thread. Appends that no reply waits for stay here for a
-//! moment, so that the thread wakes less often.
+//! The operations on their way to the AOF thread. Appends that no reply waits for are queued for
+//! a moment, so that the thread wakes less often.
 
 use machine::{FileOp, LogWait, Ticket};
 use std::sync::mpsc::{Receiver, Sender, channel};

@@ -192,7 +192,9 @@ impl Node {
             return Extension::default();
         }
         let used = self.memory.counted();
-        let free = self.metrics.capacity.usable().saturating_sub(used);
+        let backlog = self.stream.backlog().map_or(0, |backlog| backlog.footprint() as u64);
+        let resident = self.metrics.memory_resident.saturating_sub(backlog);
+        let free = self.metrics.capacity.usable().saturating_sub(resident.max(used));
         let copies = self.lossless.protocol().record().map_or(0, |record| record.members.len());
         let awaits_replica = copies as u64 <= self.config.deployment.replicas;
         Extension { max_len: (used / 4).min(free / 2), awaits_replica }

@@ -6,6 +6,7 @@ use super::{Follower, note};
 use crate::segment::Header;
 use crate::{Error, Result};
 use object_storage::SpillBuffer;
+use std::convert::Infallible;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -37,7 +38,7 @@ pub(super) struct Uploader {
     pending: usize,
     /// The file of the waiting segments, and its length.
     spool: Option<(Arc<File>, u64)>,
-    /// Postponed while that file exists.
+    /// Postponed while any job is pending.
     stop: Stop,
 }
 
@@ -62,7 +63,6 @@ impl Uploader {
         while let Ok(result) = self.results.try_recv() {
             self.complete(result)?;
         }
-        self.stop.announce();
         Ok(self.pending == 0)
     }
 
@@ -74,13 +74,23 @@ impl Uploader {
         Ok(())
     }
 
+    /// Whether a signal has arrived while segments were waiting.
+    pub(super) fn is_stopping(&self) -> bool {
+        self.stop.is_requested()
+    }
+
+    /// Ends the process once all segments have been stored.
+    pub(super) fn flush_and_exit(&mut self) -> Result<Infallible> {
+        note(format_args!("Storing the last writes. A second signal discards them"));
+        self.flush()?;
+        std::process::exit(0)
+    }
+
     fn complete(&mut self, result: Result<()>) -> Result<()> {
         self.pending -= 1;
-        result?;
-        if self.spool.take_if(|_| self.pending == 0).is_some() {
-            self.stop.allow();
-        }
-        Ok(())
+        self.spool.take_if(|_| self.pending == 0);
+        self.stop.set_postponed(self.pending > 0);
+        result
     }
 
     pub(super) fn send(
@@ -101,6 +111,7 @@ impl Uploader {
             }
         };
         self.pending += 1;
+        self.stop.set_postponed(true);
         // If the thread has ended, its last result has the cause.
         let _ = self.jobs.send(Job { header, confirmed, bytes });
         Ok(())
@@ -110,10 +121,8 @@ impl Uploader {
         let (file, len) = match &mut self.spool {
             Some(spool) => spool,
             none => {
-                let file = Arc::new(tempfile::tempfile()?);
-                self.stop.postpone();
                 note(format_args!("The location is slow or down, so the writes wait in TMPDIR"));
-                none.insert((file, 0))
+                none.insert((Arc::new(tempfile::tempfile()?), 0))
             }
         };
         let disk = rustix::fs::fstatvfs(&**file)?;

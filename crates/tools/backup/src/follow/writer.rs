@@ -52,6 +52,9 @@ impl<'w> Writer<'w> {
         loop {
             let gap = self.follow(shards)?;
             self.uploader.flush()?;
+            if self.uploader.is_stopping() {
+                return self.uploader.flush_and_exit();
+            }
             if self.follower.state().generation == 0 {
                 self.yield_to_other_writer()?;
             }
@@ -134,9 +137,13 @@ impl<'w> Writer<'w> {
             // Fewer and larger segments let a slow location catch up.
             let interval =
                 self.follower.intervals[usize::from(!is_awaited || !self.uploader.is_idle()?)];
-            let is_due = self.written_at.elapsed() >= interval || merged.is_err();
+            let is_stopping = self.uploader.is_stopping();
+            let is_due = self.written_at.elapsed() >= interval || merged.is_err() || is_stopping;
             if has_news && is_due || log.body.bytes.len() >= SEGMENT_BYTES {
                 self.write(&shards, &mut log, end)?;
+            }
+            if is_stopping {
+                self.uploader.flush_and_exit()?;
             }
             let idle_until =
                 if !self.uploader.is_idle()? || is_awaited || merged.is_err() { 0 } else { end };
