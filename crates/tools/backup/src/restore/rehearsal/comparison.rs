@@ -87,7 +87,7 @@ impl Comparison<'_> {
             Value::Payload(payload) => {
                 self.target.set_payload((read.db, SCRATCH_KEY), payload, read.expires)?;
                 let digest = digests(self.target, read.db, [SCRATCH_KEY].into_iter())?.concat();
-                self.target.owner("").query_text(&[b"UNLINK", SCRATCH_KEY])?;
+                self.target.owner("").query_text::<&[u8]>(&[b"UNLINK", SCRATCH_KEY])?;
                 digest
             }
         };

@@ -36,7 +36,7 @@ pub(super) struct SentinelOptions {
 /// A cluster client or a Sentinel client.
 pub(super) enum Route {
     Cluster(ClusterClient),
-    Watched(SentinelClient),
+    Watched(Box<SentinelClient>),
 }
 
 impl Route {
@@ -107,7 +107,7 @@ pub(super) fn find(
     // A failover may be under way just now.
     retry(CONNECT_TIMEOUT, || client().connect(), |error| !error.is_authentication())
         .map_err(|error| format!("{unusable}: {}", error.with_advice("--pass")))?;
-    Ok(Arc::new(move || Route::Watched(client())))
+    Ok(Arc::new(move || Route::Watched(Box::new(client()))))
 }
 
 /// Determines the name of the primary to check.
