@@ -18,7 +18,8 @@ const ENTRY_OVERHEAD: usize = 64;
 const REFRESH_BYTES: usize = MAX_BYTES / 4;
 /// How long a primary keeps the history without a subscriber. A proxy gives up long before that.
 const LIFETIME: Span = Span::secs(60);
-/// Begins the argument of the PING that sets the position: `messages PREVIOUS NEXT`.
+/// Begins the argument of the PING that sets the position: `messages PREVIOUS NEXT`. After a replica
+/// has come online, a copy of the history follows that line.
 const NOTE_PREFIX: &str = "messages ";
 
 /// A message, or a step to another position if it has no topic.
@@ -28,6 +29,38 @@ struct Entry {
     channel_len: u32,
     /// The channel and the message.
     bytes: Box<[u8]>,
+}
+
+impl Entry {
+    /// Appends the line `POSITION KIND CHANNEL_LENGTH LENGTH`, and that many bytes.
+    fn encode(&self, into: &mut Vec<u8>) {
+        let kind = match self.topic {
+            None => 0,
+            Some(Topic::Shard) => 2,
+            Some(_) => 1,
+        };
+        let (position, channel_len, len) = (self.position, self.channel_len, self.bytes.len());
+        into.extend_from_slice(format!("{position} {kind} {channel_len} {len}\n").as_bytes());
+        into.extend_from_slice(&self.bytes);
+    }
+
+    /// Removes the first entry from `text`, unless there is no valid one.
+    fn take(text: &mut &[u8]) -> Option<Entry> {
+        let [position, kind, channel_len, len] = take_numbers(text)?;
+        let topic = *[None, Some(Topic::Channel), Some(Topic::Shard)].get(kind as usize)?;
+        let channel_len = u32::try_from(channel_len).ok().filter(|_| channel_len <= len)?;
+        let bytes = text.split_off(..len as usize)?.into();
+        Some(Entry { position, topic, channel_len, bytes })
+    }
+}
+
+/// Removes a line of numbers from `text`. A greater number than 63 bits hold might overflow.
+fn take_numbers<const N: usize>(text: &mut &[u8]) -> Option<[u64; N]> {
+    let mut parts = text.splitn(2, |byte| *byte == b'\n');
+    let words = parts.next()?.split(|byte| *byte == b' ');
+    *text = parts.next().unwrap_or_default();
+    let numbers = words.map(|word| parse_u64(word).filter(|number| number >> 63 == 0));
+    numbers.collect::<Option<Vec<u64>>>()?.try_into().ok()
 }
 
 /// Whether a primary should keep the history.
@@ -131,15 +164,29 @@ impl MessageHistory {
 
     /// Applies a PING of the primary, if that sets the position.
     pub(crate) fn apply_note(&mut self, ping: &[&[u8]]) {
-        let Some(text) = ping.get(1).and_then(|text| text.strip_prefix(NOTE_PREFIX.as_bytes()))
-        else {
-            return;
-        };
-        // A position that is out of range might overflow.
-        let mut numbers = text.split(|byte| *byte == b' ').map(parse_u64);
-        let mut number = || numbers.next().flatten().filter(|own| own >> 63 == 0).unwrap_or(0);
-        self.step(number(), number());
+        let prefix = NOTE_PREFIX.as_bytes();
+        let Some(mut text) = ping.get(1).and_then(|text| text.strip_prefix(prefix)) else { return };
+        let [previous, next] = take_numbers(&mut text).unwrap_or_default();
+        if !text.is_empty() && self.replace_with_copy(text).is_none() {
+            self.restart_at(0);
+        }
+        self.step(previous, next);
         self.on_role_change();
+    }
+
+    /// Appends a line with the position before the first entry, and the entries.
+    fn encode_copy(&self, into: &mut Vec<u8>) {
+        into.extend_from_slice(format!("\n{}\n", self.start).as_bytes());
+        self.entries.iter().for_each(|entry| entry.encode(into));
+    }
+
+    fn replace_with_copy(&mut self, mut copy: &[u8]) -> Option<()> {
+        let [start] = take_numbers(&mut copy)?;
+        self.restart_at(start);
+        while !copy.is_empty() {
+            self.add(Entry::take(&mut copy)?);
+        }
+        Some(())
     }
 
     /// Another primary may have continued from the current position.
@@ -157,7 +204,7 @@ impl MessageHistory {
         (demand, joins): (Demand, u64),
         random: impl FnOnce() -> u64,
         now: Instant,
-    ) -> Option<String> {
+    ) -> Option<Vec<u8>> {
         let previous = self.position();
         self.unused_since =
             (demand == Demand::NoSubscriber).then(|| self.unused_since.unwrap_or(now));
@@ -175,13 +222,18 @@ impl MessageHistory {
             (true, true) if joins != self.joins => previous,
             (_, true) => return None,
         };
+        let mut note = format!("{NOTE_PREFIX}{previous} {next}").into_bytes();
+        // That replica may be elected before a subscriber has got a position from this primary.
+        if joins != self.joins && next != 0 && !self.entries.is_empty() {
+            self.encode_copy(&mut note);
+        }
         self.step(previous, next);
         (self.is_own, self.joins, self.has_new_note) = (true, joins, true);
-        Some(format!("{NOTE_PREFIX}{previous} {next}"))
+        Some(note)
     }
 
-    /// Whether this many subscribers should be sent the position now. A replica that has just come
-    /// online knows no earlier one. Otherwise this costs at most one write for each message.
+    /// Whether this many subscribers should be sent the position now: after each note, and otherwise
+    /// at the cost of at most one write for each message.
     pub(crate) fn take_refresh(&mut self, subscribers: usize) -> bool {
         let (messages, bytes) = self.unannounced;
         let is_due = self.has_new_note || bytes >= REFRESH_BYTES && messages >= subscribers;
@@ -197,12 +249,14 @@ mod tests {
     use super::*;
 
     const NOW: Instant = Instant(1);
+    /// A note with a copy of the history.
+    const COPY: &[u8] = b"messages 501 501\n100\n101 1 4 8\nnewsa\n1 500 0 0 0\n501 2 0 1\nb";
 
     /// Lets a primary with a subscriber begin at `position`, and its replicas follow.
     fn lead(primary: &mut MessageHistory, position: u64, replicas: &mut [&mut MessageHistory]) {
         let note = primary.lead((Demand::Subscribers, 1), || position << 2, NOW).expect("a note");
         for replica in replicas {
-            replica.apply_note(&[b"PING", note.as_bytes()]);
+            replica.apply_note(&[b"PING", &note]);
         }
     }
 
@@ -230,7 +284,33 @@ mod tests {
             missed,
             [None, Some("ab"), Some("b"), None, Some("")].map(|own| own.map(Into::into))
         );
-        assert_eq!([after(late, 101), after(late, 500)], [None, Some("b".into())]);
+        assert_eq!([after(late, 101), after(late, 102)], [Some("b".into()), None]);
+    }
+
+    #[test]
+    fn a_replica_that_comes_online_gets_the_messages_of_earlier_terms() {
+        let [old, new, resynced] = &mut <[MessageHistory; 3]>::default();
+        lead(old, 100, &mut [new]);
+        publish("a\n1 ", &mut [old, new]);
+        lead(new, 500, &mut []);
+        new.push(Topic::Shard, b"", b"b");
+        let note = new.lead((Demand::NoSubscriber, 2), || 0, NOW).expect("a note");
+        assert_eq!(note, COPY);
+        resynced.apply_note(&[b"PING", &note]);
+        assert!(resynced.after(100).expect("a position").eq(new.after(100).expect("a position")));
+        assert_eq!(after(resynced, 100).as_deref(), Some("a\n1 b"));
+    }
+
+    #[test]
+    fn a_damaged_copy_leaves_only_the_latest_position() {
+        let with = |part: &str, by: &str| String::from_utf8_lossy(COPY).replace(part, by);
+        let damages =
+            [("\n100\n", "\nx\n"), ("1 4 8", "1 9 8"), ("2 0 1", "3 0 1"), ("1\nb", "2\nb")];
+        for note in damages.map(|(part, by)| with(part, by)) {
+            let mut replica = MessageHistory::default();
+            replica.apply_note(&[b"PING", note.as_bytes()]);
+            assert_eq!((replica.position(), replica.entries.len()), (501, 0), "{note}");
+        }
     }
 
     /// The notes are in the format of 113b6a7d.
@@ -256,7 +336,7 @@ mod tests {
         let [old, restarted, replica] = &mut <[MessageHistory; 3]>::default();
         lead(old, 100, &mut [replica]);
         let mut lead_unused = || restarted.lead((Demand::NoSubscriber, 1), || 0, NOW);
-        replica.apply_note(&[b"PING", lead_unused().expect("a note").as_bytes()]);
+        replica.apply_note(&[b"PING", &lead_unused().expect("a note")]);
         assert_eq!((after(replica, 100), lead_unused()), (None, None));
     }
 

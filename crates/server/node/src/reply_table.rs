@@ -85,15 +85,18 @@ impl ReplyTable {
         }
     }
 
-    /// Has the logs of all open connections sent if a replica has come online, since that may lack
-    /// them. Returns whether there is anything to send.
+    /// Has all logs sent if a replica has come online, since that may lack them. A proxy may not
+    /// have fetched a closed log yet. Returns whether there is anything to send.
     pub(crate) fn share_after_join(&mut self, joins: u64) -> bool {
         if self.joins.replace(joins) == Some(joins) {
             return false;
         }
-        for (&id, entry) in self.entries.iter().filter(|(_, entry)| entry.closed_at.is_none()) {
+        for (&id, entry) in &self.entries {
             Record::Open { id, user: &entry.user }.encode(&mut self.unsent);
             Record::Replies { id, received: 0, run: entry.log.run() }.encode(&mut self.unsent);
+            if entry.closed_at.is_some() {
+                Record::Close { id }.encode(&mut self.unsent);
+            }
         }
         !self.unsent.is_empty()
     }
@@ -263,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_replica_gets_the_logs_of_open_connections() {
+    fn a_new_replica_gets_the_open_and_the_closed_logs() {
         let mut primary = loaded();
         let run = ReplyRun { after: 4, count: 1, bytes: b":1\r\n" };
         primary.record(Record::Open { id: 9, user: b"app" }, NOW);
@@ -271,7 +274,9 @@ mod tests {
         primary.write_note(|_| {});
         assert!(primary.share_after_join(1) && !primary.share_after_join(1));
         let replica = replica_of(&mut primary);
-        assert_eq!((replica.fetch(9, b"app", 4), replica.size().0), (Some(run.bytes), 1));
+        assert_eq!((replica.fetch(9, b"app", 4), replica.size().0), (Some(run.bytes), 2));
+        assert_eq!(replica.fetch(7, b"app", 1), Some(&b":5\r\n"[..]));
+        assert!(replica.is_open(9, b"app") && !replica.is_open(7, b"app"));
     }
 
     #[test]

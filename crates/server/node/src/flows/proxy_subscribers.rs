@@ -55,7 +55,7 @@ impl Node {
         let state = (demand, self.replica_links.replicas().joins());
         let history = self.reply_table.messages_mut();
         if let Some(note) = history.lead(state, || self.random.number(), now) {
-            self.stream.queue_message(&[b"PING", note.as_bytes()]);
+            self.stream.queue_message(&[b"PING", &note]);
             self.stream.begin_group();
             self.held.record_history_note();
             self.commit_messages();

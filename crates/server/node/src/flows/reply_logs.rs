@@ -20,7 +20,7 @@ impl Node {
         }
     }
 
-    /// At the end of an event-loop iteration. A replica that has come online gets the open logs.
+    /// At the end of an event-loop iteration. A replica that has come online gets all logs.
     #[inline]
     pub(crate) fn replicate_replies(&mut self) {
         if self.role.is_primary()
