@@ -19,6 +19,13 @@ pub struct AckOffsets {
 }
 
 impl AckOffsets {
+    /// Whether a lossless copy acknowledges its latest writes only after their fsync. The primary
+    /// cannot commit them before that, so an earlier ACK would only cost both servers CPU time.
+    pub(crate) fn awaits_fsync(self) -> bool {
+        let acknowledged = self.copy.and_then(|copy| copy.offset);
+        acknowledged == self.fsynced && acknowledged.is_some_and(|offset| offset < self.applied)
+    }
+
     /// Encodes `REPLCONF ACK`. Other servers ignore the pairs that they do not know. `max_memory`
     /// is left out if the primary has that value already.
     pub(crate) fn acknowledgement(self, known_max_memory: u64) -> Vec<u8> {
@@ -94,6 +101,17 @@ mod tests {
         assert_eq!(bytes, b"*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$2\r\n12\r\n");
         let bytes = at(12, 7).acknowledgement(0);
         assert!(bytes.ends_with(b"$2\r\n12\r\n$4\r\nFACK\r\n$1\r\n7\r\n"), "{bytes:?}");
+    }
+
+    #[test]
+    fn only_a_copy_that_acknowledges_its_fsynced_offset_waits_for_the_fsync() {
+        let awaits_fsync = |offset, fsynced| {
+            let copy = Some(CopyReport { id: 1, offset, node_id: None, priority: 100 });
+            AckOffsets { copy, ..at(20, fsynced) }.awaits_fsync()
+        };
+        assert!(awaits_fsync(Some(10), 10));
+        assert!(!awaits_fsync(Some(20), 20) && !awaits_fsync(Some(20), 10));
+        assert!(!awaits_fsync(None, 10) && !at(20, 10).awaits_fsync());
     }
 
     #[test]

@@ -511,7 +511,7 @@ impl Link {
     /// At the end of an event-loop iteration, sends an ACK if commands were `applied`, or if the
     /// primary sent GETACK and the fsynced offset has advanced.
     pub fn report(&mut self, reached: AckOffsets, applied: bool, now: Instant, out: &mut Out) {
-        if applied || self.owed.is_due(reached) {
+        if applied && !reached.awaits_fsync() || self.owed.is_due(reached) {
             self.acknowledge(reached, now, out);
         }
     }

@@ -2,7 +2,7 @@
 
 use super::apply::ApplyError;
 use crate::node::Node;
-use crate::persistence::aof::RewriteStatus;
+use crate::persistence::aof::{RewriteStatus, ServerActivity};
 use crate::persistence::{AofAction, LoadSource, RejectedCommand};
 use crate::recovery::DataFile;
 use crate::replica::translate;
@@ -145,10 +145,11 @@ impl Node {
         if self.switches.slow_writes > Span(0) && self.files.aof().is_behind(&self.stream) {
             out.act(Action::Stall { span: self.switches.slow_writes });
         }
-        let saving = self.snapshot.is_running();
-        let accepts_writes = !(self.role.is_replicating() && self.config.replica.read_only);
-        let state = (saving, accepts_writes);
-        self.files.aof_mut().write(&self.stream, &self.config.aof, state, now, out);
+        let activity = ServerActivity {
+            is_saving: self.snapshot.is_running(),
+            accepts_writes: !(self.role.is_replicating() && self.config.replica.read_only),
+        };
+        self.files.aof_mut().write(&self.stream, &self.config.aof, activity, now, out);
         self.files.aof_mut().update_pressure(&mut self.sessions, out);
         if self.files.may_reload() {
             return self.begin_reload(now, out);
@@ -156,7 +157,7 @@ impl Node {
         let (config, ids) = (&self.config.aof, &mut self.file_ids);
         // A base must not hold half of a script's writes: all of them follow in the incremental
         // file.
-        if !saving
+        if !activity.is_saving
             && self.scripting.paused().is_none()
             && !self.files.is_loading()
             && self.files.aof_mut().advance(config, ids, now, out)

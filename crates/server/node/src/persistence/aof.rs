@@ -38,6 +38,15 @@ use store::aof::Manifest;
 use store::table::Hash;
 use writer::{AofWriter, FsyncPolicy, WriteOutcome};
 
+/// What the server is doing, as far as that decides when the AOF is written and fsynced.
+#[derive(Clone, Copy)]
+pub(crate) struct ServerActivity {
+    /// A snapshot is being written.
+    pub(crate) is_saving: bool,
+    /// Its clients may write, so their replies may wait for the AOF.
+    pub(crate) accepts_writes: bool,
+}
+
 /// The state of the AOF: its manifest, writer and rewrite.
 #[derive(Default)]
 pub(crate) struct Aof {
@@ -584,16 +593,16 @@ impl Aof {
         &mut self,
         stream: &ReplicationStream,
         config: &config::Aof,
-        (saving, accepts_writes): (bool, bool),
+        activity: ServerActivity,
         now: Now,
         out: &mut Out,
     ) {
         let Some(writer) = &mut self.writer else { return };
         writer.write(stream, config.timestamps.then(|| now.wall.secs()), out);
-        let policy =
-            if saving && config.no_fsync_on_rewrite { FsyncPolicy::No } else { config.policy() };
+        let skips_fsync = activity.is_saving && config.no_fsync_on_rewrite;
+        let policy = if skips_fsync { FsyncPolicy::No } else { config.policy() };
         self.fsync_always = policy == FsyncPolicy::Always;
-        out.set_log_wait(match (self.fsync_always, accepts_writes) {
+        out.set_log_wait(match (self.fsync_always, activity.accepts_writes) {
             (true, _) => LogWait::Sync,
             (false, true) => LogWait::Append,
             (false, false) => LogWait::Nothing,
