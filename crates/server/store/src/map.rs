@@ -398,9 +398,8 @@ impl Inner {
         }
         let Node::Leaf(leaf) = &self.children[usize::from(child)] else { return };
         let half = span / 2;
-        let [first, second] = leaf.split(work.growth, |key| {
-            child_slot(position(work.hasher.hash(key).0), level) & half != 0
-        });
+        let is_in_second = |hash| child_slot(position(hash), level) & half != 0;
+        let [first, second] = leaf.split(work.growth, |key| work.hasher.hash(key).0, is_in_second);
         let before = leaf.footprint() + self.footprint();
         self.index[start + half..start + span].fill(self.children.len() as u8);
         self.children.push(Node::Leaf(second));

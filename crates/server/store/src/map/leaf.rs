@@ -8,7 +8,8 @@
 //! ```
 //!
 //! Tags and offsets belong to lanes, which are filled from the front; elements lie in the order in
-//! which they came, with gaps where some have gone.
+//! which they came, with gaps where some have gone. The allocation of a long key ends with the
+//! key's hash, which would be expensive to compute again.
 
 use super::growth::Growth;
 use super::leaf_expiries::LeafExpiries;
@@ -26,6 +27,7 @@ const DATA: usize = LANES + LANES * 2;
 const LONG_FROM: usize = 512;
 /// Marker in place of the length of a key or value with an allocation of its own.
 const LONG: u8 = 0xFF;
+const HASH_LEN: usize = size_of::<u64>();
 /// An allocation's counts and the header.
 const FIXED: usize = 2 * size_of::<usize>() + size_of::<Header>();
 
@@ -207,14 +209,27 @@ impl Leaf {
     fn wide_item<'a>(&'a self, bytes: &'a [u8]) -> Item<'a> {
         let (parts, head) = parts(bytes);
         let mut rest = &bytes[head..];
-        let [(key, _), (value, shared)] = parts.map(|part| match part {
+        let [(key, long_key), (value, shared)] = parts.map(|part| match part {
             Part::Inline(len) => (rest.split_off(..len).unwrap_or_default(), None),
             Part::Long(index) => {
                 let long = self.header().long[index].as_ref();
                 (long.map_or(&[][..], |bytes| &bytes[..]), long)
             }
         });
+        let key = if long_key.is_some() { &key[..key.len() - HASH_LEN] } else { key };
         Item { key, value, shared, expires: None }
+    }
+
+    /// The hash of a lane's key. `of` computes that of a short key.
+    #[inline]
+    fn hash(&self, lane: usize, of: impl Fn(&[u8]) -> u64) -> u64 {
+        if let [LONG, index, ..] = self.0.slice[self.offset(lane)..]
+            && let Some(key) = &self.header().long[usize::from(index)]
+            && let Some(hash) = key.last_chunk()
+        {
+            return u64::from_le_bytes(*hash);
+        }
+        of(self.item(lane).key)
     }
 
     #[inline]
@@ -261,10 +276,10 @@ impl Leaf {
 
     /// The lane of the element whose key has this hash.
     pub(super) fn find_hash(&self, hash: u64, of: impl Fn(&[u8]) -> u64) -> Option<usize> {
-        self.matches(hash).each().find(|lane| of(self.item(*lane).key) == hash)
+        self.matches(hash).each().find(|lane| self.hash(*lane, &of) == hash)
     }
 
-    /// Like `find_hash` when a match is known to exist: a single candidate needs no check.
+    /// Like `find_hash` when a match is known to exist: the last candidate needs no check.
     #[inline]
     pub(super) fn find_known_hash(
         &self,
@@ -272,10 +287,7 @@ impl Leaf {
         hash: u64,
         of: impl Fn(&[u8]) -> u64,
     ) -> Option<usize> {
-        if lanes.0.is_power_of_two() {
-            return lanes.each().next();
-        }
-        lanes.each().find(|lane| of(self.item(*lane).key) == hash)
+        lanes.each().find(|lane| lanes.0 >> lane == 1 || self.hash(*lane, &of) == hash)
     }
 
     /// Stores an element in place of any with the same key, whose expiry it may or may not keep.
@@ -353,12 +365,17 @@ impl Leaf {
         });
     }
 
-    /// Splits the leaf by the predicate `second`.
-    pub(super) fn split(&self, growth: Growth, second: impl Fn(&[u8]) -> bool) -> [Leaf; 2] {
+    /// Splits the leaf by the predicate `second`, which gets the hash of each key.
+    pub(super) fn split(
+        &self,
+        growth: Growth,
+        of: impl Fn(&[u8]) -> u64,
+        second: impl Fn(u64) -> bool,
+    ) -> [Leaf; 2] {
         let mut wanted = 0u64;
         let mut sizes = [0; 2];
         for lane in 0..self.len() {
-            let to = second(self.item(lane).key);
+            let to = second(self.hash(lane, &of));
             wanted |= u64::from(to) << lane;
             sizes[usize::from(to)] += self.size(lane);
         }
@@ -436,8 +453,9 @@ fn detach(whole: &mut LeafData, lane: usize) {
 fn append(whole: &mut LeafData, element: Element<'_>) {
     let (header, [is_key_long, is_value_long]) = (whole.header_mut(), element.are_long());
     let value = || element.shared.map_or_else(|| Arc::from(element.value), Arc::clone);
+    let key = || Arc::from([element.key, &element.hash.to_le_bytes()].concat());
     let parts = [
-        (element.key, is_key_long.then(|| header.add_long(Arc::from(element.key)))),
+        (element.key, is_key_long.then(|| header.add_long(key()))),
         (element.value, is_value_long.then(|| header.add_long(value()))),
     ];
     let (lane, offset) = (usize::from(header.count), header.end);
@@ -510,4 +528,24 @@ fn size_at(bytes: &[u8]) -> usize {
     let ([key, value], head) = parts(bytes);
     let inline = |part| if let Part::Inline(len) = part { len } else { 0 };
     head + inline(key) + inline(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_keys_with_one_tag_are_told_apart_without_hashing() {
+        let keys = [1, 2, 3].map(|byte| (u64::from(byte) << 8, [byte; 600]));
+        let elements =
+            keys.iter().map(|(hash, key)| Element { hash: *hash, key, value: b"v", shared: None });
+        let (leaf, of) = (Leaf::of(elements), |_: &[u8]| unreachable!("a key is hashed again"));
+        for (lane, (hash, key)) in keys.iter().enumerate() {
+            assert_eq!(leaf.find_known_hash(leaf.matches(*hash), *hash, of), Some(lane));
+            assert_eq!((leaf.find_hash(*hash, of), leaf.item(lane).key), (Some(lane), &key[..]));
+        }
+        assert_eq!(leaf.find_hash(4 << 8, of), None);
+        let [odd, even] = leaf.split(Growth::Fine, of, |hash| hash == 2 << 8);
+        assert_eq!((odd.len(), even.find_hash(2 << 8, of)), (2, Some(0)));
+    }
 }
