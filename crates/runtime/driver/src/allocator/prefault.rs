@@ -85,24 +85,25 @@ fn want_report() {
 /// Returns the last report, brought up to date, and requests the next. `None` without the memory
 /// thread.
 pub(super) fn last_report() -> Option<[u64; 3]> {
-    /// A report is costly, so an idle server needs one only at this many calls.
-    const IDLE_CALLS: u64 = 10;
-    /// It is idle while it has allocated and freed fewer bytes than this.
-    const IDLE_BYTES: u64 = 1 << 20;
+    /// A report takes about a millisecond, so with a steady size only one of this many calls asks.
+    const STEADY_CALLS: u64 = 10;
+    /// The size is steady while the allocated and the active bytes change by less than this.
+    const STEADY_BYTES: u64 = 1 << 20;
     static CALLS: AtomicU64 = AtomicU64::new(0);
-    static REPORTED_AT: AtomicU64 = AtomicU64::new(0);
+    static STEADY_AT: [AtomicU64; 2] = [const { AtomicU64::new(0) }; 2];
     THREAD.get()?;
-    let turnover = COUNTERS.iter().flat_map(Counters::totals).fold(0, u64::wrapping_add);
-    if turnover.wrapping_sub(REPORTED_AT.load(Relaxed)) >= IDLE_BYTES {
-        REPORTED_AT.store(turnover, Relaxed);
-        CALLS.store(0, Relaxed);
+    let (allocated, active) = (allocated(), REPORT[0].load(Relaxed));
+    for (steady, size) in STEADY_AT.iter().zip([allocated, active]) {
+        if size.abs_diff(steady.load(Relaxed)) >= STEADY_BYTES {
+            steady.store(size, Relaxed);
+            CALLS.store(0, Relaxed);
+        }
     }
     let calls = CALLS.fetch_add(1, Relaxed);
-    if calls < IDLE_CALLS || calls.is_multiple_of(IDLE_CALLS) {
+    if calls < STEADY_CALLS || calls.is_multiple_of(STEADY_CALLS) {
         want_report();
     }
-    let allocated = allocated();
-    (allocated > 0).then(|| [allocated, REPORT[0].load(Relaxed), REPORT[1].load(Relaxed)])
+    (allocated > 0).then(|| [allocated, active, REPORT[1].load(Relaxed)])
 }
 
 /// Returns unused pages to the OS. This can be slow, so the memory thread does it if there is one.
