@@ -1,6 +1,7 @@
 //! `--backup`: the speed and memory of `holdfast backup` and `holdfast mirror`.
 
 mod long_log;
+mod rolling_restart;
 
 use super::options::Options;
 use super::{peers, report};
@@ -32,15 +33,16 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let table = vec![["step", "seconds", "MB"].map(String::from).to_vec()];
     let mut bench = Bench { program, dir: TestDir::new(), table };
     type Step = fn(&mut Bench) -> Result<()>;
-    let steps: [(&str, Step); 4] = [
+    let steps: [(&str, Step); 5] = [
         ("keys", Bench::many_keys),
         ("values", Bench::large_values),
         ("mirror", Bench::mirror),
         ("log", Bench::long_log),
+        ("restart", Bench::rolling_restart),
     ];
     let mut steps = steps.iter().filter(|(name, _)| name.contains(&options.only));
     cores::on_all_cores(|| steps.try_for_each(|(_, step)| step(&mut bench)))?;
-    ensure!(bench.table.len() > 1, "--only takes keys, values, mirror or log");
+    ensure!(bench.table.len() > 1, "--only takes keys, values, mirror, log or restart");
     report::table(&bench.table);
     Ok(())
 }
@@ -69,10 +71,14 @@ fn fill(
     Ok(())
 }
 
+/// Bytes that do not compress.
+fn noise(len: usize) -> Vec<u8> {
+    let byte = |n: usize| (n.wrapping_mul(n).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8;
+    (0..len).map(byte).collect()
+}
+
 fn set_large_string(server: &Server, megabytes: usize) -> Result<()> {
-    let noise = |n: usize| (n.wrapping_mul(n).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8;
-    let (value, mut connection) =
-        ((0..megabytes * 1_000_000).map(noise).collect::<Vec<_>>(), connect(server)?);
+    let (value, mut connection) = (noise(megabytes * 1_000_000), connect(server)?);
     connection.write_bytes(&request(&[&b"SET"[..], b"string", &value]))?;
     connection.reply().map(drop)
 }

@@ -1,6 +1,6 @@
 //! What waits for a commit, and for how long.
 
-use super::{WITNESSES, assert_error, cut, replies, send, shard, with_replica};
+use super::{WITNESSES, assert_error, cut, durable, replies, send, shard, with_replica};
 use crate::deployment::{line, request};
 use machine::Span;
 
@@ -184,4 +184,22 @@ fn a_demoted_primary_confirms_no_watch_although_it_lags() {
     watcher.borrow_mut().outgoing.push_back(line("EXEC"));
     d.world.run_for(Span::millis(100));
     assert_eq!(replies(&watcher), ["OK", "OK", "(null)"]);
+}
+
+#[test]
+fn a_write_waits_for_one_round_trip_and_one_fsync() {
+    const FSYNC_MS: u64 = 40;
+    const ONE_WAY_MS: u64 = 10;
+    let mut d = shard(durable);
+    for (server, other) in [(0, 1), (1, 0)] {
+        d.world.delay_fsync(d.hosts[server], Span::millis(FSYNC_MS));
+        d.world.link(d.hosts[server], d.hosts[other]).latency = Span::millis(ONE_WAY_MS).0;
+    }
+    let began = d.world.time();
+    for _ in 0..10 {
+        assert_eq!(d.ask(0, "SET k v"), "OK");
+    }
+    let millis_per_write = (d.world.time() - began) / 10 / Span::millis(1).0;
+    let least = FSYNC_MS + 2 * ONE_WAY_MS;
+    assert!((least..least + ONE_WAY_MS).contains(&millis_per_write), "{millis_per_write} ms");
 }
