@@ -102,6 +102,11 @@ impl MessageHistory {
         self.is_own
     }
 
+    /// The memory of the entries.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// The position of the latest message, or 0.
     pub(crate) fn position(&self) -> u64 {
         self.entries.back().map_or(self.start, |entry| entry.position)
@@ -223,7 +228,8 @@ impl MessageHistory {
             (_, true) => return None,
         };
         let mut note = format!("{NOTE_PREFIX}{previous} {next}").into_bytes();
-        // That replica may be elected before a subscriber has got a position from this primary.
+        // A replica that has just come online may be elected before a subscriber has got a position
+        // from this primary.
         if joins != self.joins && next != 0 && !self.entries.is_empty() {
             self.encode_copy(&mut note);
         }

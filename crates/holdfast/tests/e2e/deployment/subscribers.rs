@@ -1,7 +1,8 @@
 //! Subscribers behind a proxy continue without a missing message, or are disconnected.
 
 use super::exactly_once::{ALL_FAULTS, Fault, SPARE, SetOnDrop, start};
-use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect, query};
+use super::standalone_proxy::Proxy;
+use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect, peers, query, tool};
 use rustix::process::Signal;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -89,17 +90,40 @@ fn the_missed_messages_follow_unless_the_history_has_dropped_them() {
     }
 }
 
+/// The subscriber's proxy is suspended through two failovers, and the second promotes a server that
+/// has restarted since the first.
+#[test]
+fn a_restarted_server_has_the_messages_that_a_subscriber_has_missed() {
+    let mut set = start(LONG_LEASE, false);
+    let proxy = Proxy::start(tool(&["proxy"]), &peers(set.first, 4));
+    proxy.wait_until_ready();
+    let mut subscriber = Subscriber::connect(proxy.port, 2);
+    proxy.process.signal(Signal::STOP);
+    let first = set.primary();
+    set.stop(&[first]);
+    let mut publisher = connect(set.servers[set.primary()].port);
+    publisher.repeat_until("SET ready 1", "+OK");
+    publish(&mut publisher, 1);
+    set.servers[first].restart();
+    expect(set.servers[first].port, "INFO deployment", "deployment_ready:1");
+    publisher.repeat_until(&format!("FAILOVER TO 127.0.0.1 {}", set.servers[first].port), "+OK");
+    expect(set.servers[first].port, "SET ready 2", "OK");
+    proxy.process.signal(Signal::CONT);
+    subscriber.read_through(1);
+}
+
 #[test]
 fn an_idle_subscriber_continues_after_more_messages_than_the_history_holds() {
-    let mut set = start(LONG_LEASE, false);
+    let mut set = start(&format!("{LONG_LEASE}\nsave 3600 1"), false);
     let mut subscriber = Subscriber::connect(set.proxy(SPARE), 2);
     let (mut publisher, filler) = (connect(set.proxy(SPARE)), "x".repeat(10_000));
     for _ in 0..400 {
         publisher.call(&["PUBLISH", "other", &filler]);
     }
-    set.replace_primary(Fault::Failover);
+    set.replace_primary(Fault::Terminate);
     publish(&mut publisher, 1);
     subscriber.read_through(1);
+    assert_eq!(publisher.info("sync_full"), "0", "the copies of the history overflow the backlog");
 }
 
 #[test]

@@ -197,7 +197,11 @@ impl Node {
         let free = self.metrics.capacity.usable().saturating_sub(resident.max(used));
         let copies = self.lossless.protocol().record().map_or(0, |record| record.members.len());
         let awaits_replica = copies as u64 <= self.config.deployment.replicas;
-        Extension { max_len: (used / 4).min(free / 2), awaits_replica }
+        // After a failover, the replicas and a backup come online one by one. What each of them is
+        // sent must not push the offsets of the others out of the backlog.
+        let sent_per_join = self.reply_table.size().1 + self.reply_table.messages().bytes();
+        let wanted = used / 4 + (self.config.deployment.replicas + 2) * sent_per_join as u64;
+        Extension { max_len: wanted.min(free / 2), awaits_replica }
     }
 
     /// Sizes the backlog, and frees it when it has been unused for `repl-backlog-ttl`.
