@@ -40,6 +40,10 @@ impl Process {
             Action::ConnectTls { token, to, from, .. } => {
                 self.connect(token, &to, from, true, core)
             }
+            // Each connection of a tunnel is a stream of its own.
+            Action::StartTunnel { conn, name } => self.start_tunnel(conn, name, core),
+            Action::AcceptTunnel { conn, reply } => self.out.queue(conn, reply),
+            Action::ConnectInTunnel { token, name } => self.connect_in_tunnel(token, name, core),
             // Certificates are not simulated.
             Action::LoadTls { ticket, .. } => {
                 let loaded = Box::new(TlsLoaded::Ok(TlsInfo::default()));
@@ -191,6 +195,28 @@ impl Process {
         }
         core.transmit(stream, 0, Packet::Syn);
         core.schedule(core.time + CONNECT_TIMEOUT, SimEvent::ConnectTimeout(stream));
+    }
+
+    fn start_tunnel(&mut self, id: ConnId, name: Token, core: &Core) {
+        if let Some(conn) = self.conn(id)
+            && let Some(stream) = core.network.streams.get(&conn.stream)
+        {
+            conn.tunnel = Some(name);
+            self.tunnels.insert(name, stream.ends[1].address);
+        }
+    }
+
+    /// A tunnel ends with its last connection.
+    fn connect_in_tunnel(&mut self, token: Token, name: Token, core: &mut Core) {
+        let is_open = self.conns.iter().flatten().any(|conn| conn.tunnel == Some(name));
+        let Some(&to) = self.tunnels.get(&name).filter(|_| is_open) else {
+            return self.deliver_after(0, Incoming::ConnectFailed(token, NetError::Reset), core);
+        };
+        self.connect(token, &[to], None, false, core);
+        let stream = core.network.next;
+        if let Some(conn) = self.conns.iter_mut().flatten().find(|conn| conn.stream == stream) {
+            conn.tunnel = Some(name);
+        }
     }
 
     fn resume_reads(&mut self, id: ConnId, core: &mut Core) {

@@ -9,7 +9,7 @@ use machine::{
     Address, AnyMessage, ChildStatus, CloseReason, ConnId, Event, FileError, FileOutput, Machine,
     NetError, Now, OpenBarriers, Out, Peer, ProcessMetrics, Signal, Stopwatch, Ticket, Token,
 };
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 
 /// Makes a machine from a seed, at the start and at each restart.
@@ -65,6 +65,8 @@ pub(crate) struct Conn {
     pub(crate) closing: bool,
     /// The peer's EOF has made it `closing`, and not the state machine.
     pub(crate) is_closed_by_peer: bool,
+    /// The tunnel that it is in, if this process has started that.
+    pub(crate) tunnel: Option<Token>,
 }
 
 /// How a process ends, other than by a kill between event-loop iterations.
@@ -97,6 +99,8 @@ pub(crate) struct Process {
     pub(crate) conns: Vec<Option<Conn>>,
     pub(crate) free: Vec<ConnId>,
     pub(crate) over: Vec<ConnId>,
+    /// Where each tunnel that it has started leads.
+    pub(crate) tunnels: BTreeMap<Token, SocketAddr>,
     pub(crate) inbox: VecDeque<Incoming>,
     pub(crate) paused: bool,
     pub(crate) end: Termination,
@@ -126,6 +130,7 @@ impl Process {
             conns: Vec::new(),
             free: Vec::new(),
             over: Vec::new(),
+            tunnels: BTreeMap::new(),
             inbox: VecDeque::new(),
             paused: false,
             end: Termination::default(),

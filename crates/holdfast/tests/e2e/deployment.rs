@@ -12,6 +12,7 @@ mod one_server;
 mod settings;
 mod standalone_proxy;
 mod subscribers;
+mod tunnels;
 
 use crate::support::cluster::{Up, stop_check};
 use anyhow::{Context, Result, ensure};

@@ -67,6 +67,12 @@ impl ConnectAttempt {
         }
     }
 
+    /// Starts an attempt to connect through a tunnel.
+    pub fn in_tunnel(name: Token, token: Token, out: &mut Out) -> Self {
+        out.act(Action::ConnectInTunnel { token, name });
+        ConnectAttempt { token, port: 0, source: None, resolving: false, tls_host: None }
+    }
+
     /// Starts an attempt with addresses that the caller has resolved, and with TLS if `tls_host`
     /// names the host.
     ///

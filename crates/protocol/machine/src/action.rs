@@ -344,6 +344,32 @@ pub enum Action {
         /// The server's address in the network. It sees a TCP client from there, with port 0.
         address: SocketAddr,
     },
+    /// Makes an outgoing plaintext TCP connection a *tunnel*, which can carry further connections to
+    /// the same listener. The connection itself goes on as the first of them, and the tunnel ends
+    /// with the last. The peer must have used [`Action::AcceptTunnel`].
+    StartTunnel {
+        /// The connection, which has no queued output.
+        conn: ConnId,
+        /// Identifies the tunnel.
+        name: Token,
+    },
+    /// The other end of [`Action::StartTunnel`]. The further connections are reported as
+    /// [`Event::Accepted`]. The connection is closed instead, unless it has a plaintext TCP
+    /// socket that no I/O thread serves.
+    AcceptTunnel {
+        /// The connection, which has no queued output.
+        conn: ConnId,
+        /// What the peer receives before the tunnel begins.
+        reply: &'static [u8],
+    },
+    /// Connects through a tunnel; answered as [`Action::Connect`] is. It fails if the tunnel has
+    /// ended.
+    ConnectInTunnel {
+        /// Identifies the attempt.
+        token: Token,
+        /// Identifies the tunnel.
+        name: Token,
+    },
     /// Resolves a host name; answered by [`Event::Resolved`].
     Resolve {
         /// Identifies the lookup.

@@ -36,6 +36,8 @@
 //!    many closes; the rest wait for later iterations.
 //! 9. A TLS connection is reported after its handshake and then behaves like any other. Byte
 //!    counts refer to plaintext.
+//! 10. A connection in a tunnel ([`Action::StartTunnel`]) behaves like any other too. Its output
+//!     counts as written when the tunnel has taken it, and leaves at the end of the iteration.
 //!
 //! # State machine obligations
 //!
@@ -71,7 +73,7 @@ pub use event::{
     io_thread_files,
 };
 pub use log_format::{LineFormat, LogFormat, TimestampFormat};
-pub use out::{HostSettings, MemoryGauge, Out, Splice, Stopwatch};
+pub use out::{CloseProbe, HostSettings, MemoryGauge, Out, Splice, Stopwatch};
 pub use output::{OpenBarriers, Output, OutputBarrier, SharedOrigin};
 pub use parser::{Parsed, Parser};
 pub use rng::{Rng, random_id};

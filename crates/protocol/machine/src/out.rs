@@ -50,6 +50,14 @@ pub struct Out {
     settings: Settings,
 }
 
+/// How [`Out::is_disconnected`] finds out whether the peer has closed a connection.
+pub enum CloseProbe {
+    /// The driver's handle of the connection's socket.
+    Socket(i32),
+    /// For a connection without a socket of its own.
+    Function(Box<dyn Fn() -> bool + Send>),
+}
+
 /// Rarely used values that the state machine and the driver exchange.
 struct Settings {
     /// Minimum log level; `None` disables logging.
@@ -58,9 +66,9 @@ struct Settings {
     host: Option<HostSettings>,
     /// Connections outlive the end of their input.
     half_open: bool,
-    /// The driver's handle of each connection's socket, until it is closed.
-    sockets: Vec<Option<i32>>,
-    /// Asks the OS whether the peer of such a socket has closed it.
+    /// How to test each connection, until it is closed.
+    probes: Vec<Option<CloseProbe>>,
+    /// Asks the OS whether the peer of a socket has closed it.
     is_closed_by_peer: fn(i32) -> bool,
     /// That of the connection that is being accepted.
     client_certificate: Option<Box<ClientCertificate>>,
@@ -225,8 +233,11 @@ impl Out {
 
     /// Whether `conn` has ended, even if the event is still to come. It may cost a system call.
     pub fn is_disconnected(&self, conn: ConnId) -> bool {
-        let socket = self.settings.sockets.get(conn.0 as usize);
-        socket.is_some_and(|socket| socket.is_none_or(self.settings.is_closed_by_peer))
+        self.settings.probes.get(conn.0 as usize).is_some_and(|probe| match probe {
+            Some(CloseProbe::Socket(socket)) => (self.settings.is_closed_by_peer)(*socket),
+            Some(CloseProbe::Function(is_closed)) => is_closed(),
+            None => true,
+        })
     }
 
     /// Bytes of memory that the queue of `conn` takes.
@@ -464,7 +475,7 @@ impl Out {
                 least: Some(Level::Debug),
                 host: None,
                 half_open: false,
-                sockets: Vec::new(),
+                probes: Vec::new(),
                 is_closed_by_peer: |_| false,
                 client_certificate: None,
                 set_thread_cache: |_| {},
@@ -492,11 +503,11 @@ impl Out {
         self.settings.is_closed_by_peer = is_closed_by_peer;
     }
 
-    /// Sets the argument of that function for `conn`; `None` before the socket is closed.
-    pub fn set_socket(&mut self, conn: ConnId, socket: Option<i32>) {
-        let (sockets, index) = (&mut self.settings.sockets, conn.0 as usize);
-        sockets.resize(sockets.len().max(index + 1), None);
-        sockets[index] = socket;
+    /// Sets how to test a connection, or records that it has ended.
+    pub fn set_close_probe(&mut self, conn: ConnId, probe: Option<CloseProbe>) {
+        let probes = &mut self.settings.probes;
+        probes.resize_with(probes.len().max(conn.0 as usize + 1), || None);
+        probes[conn.0 as usize] = probe;
     }
 
     /// What the last `Received` consumed; resets it.

@@ -12,6 +12,12 @@ pub const SLOT_CURSOR: &[u8] = b"slots:";
 /// The fieldset of a HIMPORT SET whose values follow the names of their fields.
 pub const INLINE_FIELDSET: &[u8] = b"holdfast:inline";
 
+/// The option of DEPLOYMENT PROXIED that asks to make a new connection a tunnel.
+pub const TUNNEL: &str = "TUNNEL";
+
+/// The reply to that option after which the tunnel begins.
+pub const TUNNEL_ACCEPTED: &[u8] = b":1\r\n";
+
 /// The option of DEPLOYMENT REPORT and ROUTE with which a stopping server or standalone proxy asks
 /// a primary to hold its blocking pops for a moment.
 pub const HOLD_POPS: &str = "HOLD-POPS";

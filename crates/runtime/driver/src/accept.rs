@@ -104,6 +104,11 @@ impl<M: Machine> Executor<M> {
         let registered =
             self.sockets.registry.register(&mut source, poll_token, Interest::READABLE);
         registered.map_err(|e| net::errno(&e))?;
+        let on = match (on, address) {
+            // The system may have chosen the port.
+            (ListenOn::Tcp(_), Some(bound)) => ListenOn::Tcp(bound),
+            (on, _) => on,
+        };
         let listener = Some(Listener { token, fd, on, retry: None });
         if index == self.sockets.listeners.len() {
             self.sockets.listeners.push(listener);
@@ -128,6 +133,16 @@ impl<M: Machine> Executor<M> {
             listener.token == token && matches!(listener.on, ListenOn::Tls(_))
         };
         token == Token::STARTED_TLS || listeners.any(is_named)
+    }
+
+    /// The listener that would accept a plaintext connection to this address.
+    pub(crate) fn plain_listener_at(&self, address: SocketAddr) -> Option<Token> {
+        let covers = |own: SocketAddr| {
+            own.port() == address.port() && (own.ip() == address.ip() || own.ip().is_unspecified())
+        };
+        let mut listeners = self.sockets.listeners.iter().flatten();
+        let found = listeners.find(|own| matches!(own.on, ListenOn::Tcp(at) if covers(at)));
+        found.map(|listener| listener.token)
     }
 
     /// Accepts pending connections on listener `index`.
@@ -185,7 +200,7 @@ impl<M: Machine> Executor<M> {
     /// Ends a connection of this thread without closing it.
     fn take_stream(&mut self, id: ConnId) -> Option<AnyStream> {
         let link = self.conns.remove(id)?.link;
-        self.out.set_socket(id, None);
+        self.out.set_close_probe(id, None);
         self.pending.later.push_back(DeferredEvent::Closed(id, CloseReason::Local));
         let Link::Local(mut stream) = link else { return None };
         stream.deregister(&self.sockets.registry);
@@ -195,7 +210,8 @@ impl<M: Machine> Executor<M> {
     /// Passes a connection that is in use to the driver at `to`.
     pub(crate) fn return_conn(&mut self, id: ConnId, to: Address, mut input: Vec<u8>) {
         let Some(conn) = self.conns.get(id).filter(|conn| conn.closing.is_none()) else { return };
-        if conn.is_threaded() || conn.body.is_some() || conn.broken.is_some() {
+        let has_socket = conn.has_accepted_socket() && !conn.is_threaded();
+        if !has_socket || conn.body.is_some() || conn.broken.is_some() {
             return self.drop_conn(id);
         }
         input.extend_from_slice(conn.rest.unread());
@@ -209,7 +225,7 @@ impl<M: Machine> Executor<M> {
         let (peer, certificate) = match &stream {
             AnyStream::Socket(Socket(fd)) => (net::peer(fd).ok(), None),
             AnyStream::Tls(tls) => (Some(tls.peer.clone()), tls.session.peer_certificate()),
-            AnyStream::Pipe(_) => return,
+            AnyStream::Pipe(_) | AnyStream::Tunneled(_) => return,
         };
         let mut conn = Conn::new(stream, Direction::Incoming);
         conn.rest.extend(input);
@@ -254,11 +270,11 @@ impl<M: Machine> Executor<M> {
     /// Assigns a connection its ID, and registers it with the poller or passes it to an I/O thread.
     pub(crate) fn adopt(&mut self, mut conn: Conn) -> Option<ConnId> {
         let id = self.conns.next();
-        let thread = self.thread_for(id, conn.direction);
+        let thread = self.thread_for(id).filter(|_| conn.has_accepted_socket());
         if let (Link::Local(stream), None) = (&mut conn.link, thread) {
             stream.register(&self.sockets.registry, id).ok()?;
         }
-        self.out.set_socket(id, Some(conn.fd));
+        self.out.set_close_probe(id, Some(conn.close_probe()));
         self.conns.insert(conn);
         if let Some(thread) = thread {
             self.hand_over(id, thread);

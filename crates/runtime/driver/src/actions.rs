@@ -52,6 +52,9 @@ impl<M: Machine> Executor<M> {
             }
             Action::LoadTls { ticket, settings } => self.load_tls(ticket, settings),
             Action::Resolve { token, host } => self.services.offload.resolve(token, host),
+            Action::StartTunnel { conn, name } => self.start_tunnel(conn, Some(name), &[]),
+            Action::AcceptTunnel { conn, reply } => self.start_tunnel(conn, None, reply),
+            Action::ConnectInTunnel { token, name } => self.connect_in_tunnel(token, name),
             Action::StartTls { conn } => self.start_tls(conn),
             Action::Transfer { conn, to, listener } => self.transfer(conn, to, listener),
             Action::Return { conn, to, prefix } => self.return_conn(conn, to, prefix),

@@ -4,6 +4,7 @@
 //! bytes of the slice it was given, and `n` is not larger than that slice.
 
 use crate::stream::Stream;
+use std::collections::VecDeque;
 use std::io;
 use std::mem::MaybeUninit;
 use std::sync::Arc;
@@ -21,6 +22,18 @@ pub(crate) fn fill(
     // SAFETY: the first `n` spare bytes have just been written, and `n` is within the capacity.
     unsafe { buffer.set_len(buffer.len() + n) };
     Ok(n)
+}
+
+/// Moves as many bytes as fit from the front of `queue`, and returns their number.
+#[inline]
+pub(crate) fn move_front(queue: &mut VecDeque<u8>, into: &mut [MaybeUninit<u8>]) -> usize {
+    let count = queue.len().min(into.len());
+    let (front, back) = queue.as_slices();
+    let split = front.len().min(count);
+    into[..split].write_copy_of_slice(&front[..split]);
+    into[split..count].write_copy_of_slice(&back[..count - split]);
+    queue.drain(..count);
+    count
 }
 
 #[inline]

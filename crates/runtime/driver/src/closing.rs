@@ -1,6 +1,6 @@
 //! Closes connections, at once or after their output.
 
-use crate::conn::{Conn, Direction};
+use crate::conn::Conn;
 use crate::executor::Executor;
 use crate::sys;
 use machine::{CloseReason, ConnId, Level, Machine, Span};
@@ -40,7 +40,7 @@ impl<M: Machine> Executor<M> {
     /// A request to a closed socket causes a reset, which discards the rest.
     pub(crate) fn close_written(&mut self, id: ConnId) {
         let Some(conn) = self.conns.get(id) else { return };
-        conn.awaits_send = conn.direction == Direction::Incoming
+        conn.awaits_send = conn.has_accepted_socket()
             && sys::has_unsent_output(conn.fd)
             && !sys::is_closed_by_peer(conn.fd);
         if !conn.awaits_send {

@@ -3,7 +3,7 @@
 use crate::buffer::{Body, Unconsumed};
 use crate::io_threads::Threaded;
 use crate::stream::{AnyStream, Stream};
-use machine::{ConnId, Instant, NetError, TURN_CONNS, Token};
+use machine::{CloseProbe, ConnId, Instant, NetError, TURN_CONNS, Token};
 use std::collections::VecDeque;
 use std::os::fd::{AsRawFd, RawFd};
 
@@ -116,6 +116,19 @@ impl Conn {
     /// Whether an I/O thread has its socket.
     pub(crate) fn is_threaded(&self) -> bool {
         matches!(self.link, Link::Threaded(_))
+    }
+
+    /// Whether it is an accepted connection with a socket of its own.
+    pub(crate) fn has_accepted_socket(&self) -> bool {
+        self.direction == Direction::Incoming
+            && !matches!(self.link, Link::Local(AnyStream::Tunneled(_)))
+    }
+
+    pub(crate) fn close_probe(&self) -> CloseProbe {
+        match &self.link {
+            Link::Local(AnyStream::Tunneled(tunneled)) => tunneled.close_probe(),
+            _ => CloseProbe::Socket(self.fd),
+        }
     }
 
     /// Whether the machine takes input from it now.

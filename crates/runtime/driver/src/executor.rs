@@ -12,6 +12,7 @@ use crate::options::{Allocator, LogSink, MetricsServer, Options};
 use crate::read_batch::ReadBatch;
 use crate::signals::Signals;
 use crate::tls_conns::TlsConns;
+use crate::tunnel::Tunnels;
 use crate::work_budget::WorkBudget;
 use crate::{Mailboxes, crash, memory_keeper, net, process_metrics, sys, title};
 use machine::{
@@ -24,8 +25,9 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-/// Poll tokens below this are connection IDs; the others are listeners.
+/// The first poll tokens of listeners and of tunnels. Lower ones are connection IDs.
 pub(crate) const LISTENERS: usize = 1 << 32;
+pub(crate) const TUNNELS: usize = 1 << 33;
 const WAKER: mio::Token = mio::Token(usize::MAX - 1);
 const SIGNALS: mio::Token = mio::Token(usize::MAX - 2);
 /// Process metrics are due after the first span, and wake the driver after the second. A machine
@@ -59,6 +61,7 @@ pub(crate) struct Sockets {
     pub(crate) also_at: Vec<(IpAddr, bool)>,
     pub(crate) races: BTreeMap<Token, Race>,
     pub(crate) tls: TlsConns,
+    pub(crate) tunnels: Tunnels,
     /// The buffers of the pipes that this driver has opened.
     pub(crate) pipes: Vec<crate::pipe::Buffers>,
     /// The HTTP servers of the metrics port, by listener.
@@ -204,6 +207,7 @@ impl<M: Machine> Executor<M> {
                 also_at: options.extra_bind,
                 races: BTreeMap::new(),
                 pipes: Vec::new(),
+                tunnels: Tunnels::default(),
                 metrics_servers: BTreeMap::new(),
                 tls: TlsConns::new(options.tls, notifier),
             },
@@ -230,6 +234,9 @@ impl<M: Machine> Executor<M> {
 
     /// Completes the last writes and the pending file operations.
     pub(crate) fn finish(&mut self) {
+        while self.sockets.tunnels.has_new_output() {
+            self.flush_tunnels();
+        }
         self.threads.stop();
         self.services.files.finish();
         memory_keeper::end();
@@ -288,6 +295,7 @@ impl<M: Machine> Executor<M> {
             || !self.pending.later.is_empty()
             || !self.pending.unwritten.is_empty()
             || !self.sockets.tls.finished.is_empty()
+            || self.sockets.tunnels.has_work()
             || self.conns.has_deferred_closes()
             || self.schedule.background.is_wanted()
             || self.threads.has_work()
@@ -317,8 +325,12 @@ impl<M: Machine> Executor<M> {
                 mio::Token(id) if id < LISTENERS => self.conn_event(ConnId(id as u32), event),
                 WAKER => self.take_notes(),
                 SIGNALS => self.take_signals(),
+                mio::Token(key) if key >= TUNNELS => self.tunnel_event(key - TUNNELS, event),
                 mio::Token(listener) => self.accept(listener - LISTENERS),
             }
+        }
+        if !self.sockets.tunnels.is_empty() {
+            self.read_tunnels();
         }
         if !self.threads.queue.is_empty() {
             busy = true;
@@ -390,9 +402,8 @@ impl<M: Machine> Executor<M> {
         let Some(conn) = self.conns.get(id).filter(|conn| !conn.is_threaded()) else { return };
         conn.ending |= net::is_ending(event);
         let readable = event.is_readable() || conn.ending;
-        if conn.blocked && (event.is_writable() || conn.ending) {
-            conn.blocked = false;
-            self.write_again(id);
+        if event.is_writable() || conn.ending {
+            self.unblock(id);
         }
         if readable {
             self.read_again(id);
@@ -599,7 +610,7 @@ impl<M: Machine> Executor<M> {
     /// Closes a connection; `Event::Closed` follows later in the iteration.
     pub(crate) fn end(&mut self, id: ConnId, why: CloseReason) {
         let Some(mut conn) = self.conns.remove(id) else { return };
-        self.out.set_socket(id, None);
+        self.out.set_close_probe(id, None);
         let local = conn.closing.is_some();
         match &mut conn.link {
             Link::Local(stream) if local => stream.discard_input(),

@@ -49,6 +49,7 @@ mod sys;
 mod title;
 mod tls_conns;
 mod tsc;
+mod tunnel;
 mod work_budget;
 mod writing;
 

@@ -4,6 +4,7 @@
 //! any connection. A byte in the socket tells the reader to look at the buffer. A writer whose
 //! buffer is full fills the socket too, and the poller then reports when the reader has emptied it.
 
+use crate::buffer::move_front;
 use crate::conn::{Conn, Direction, Reads};
 use crate::executor::{DeferredEvent, Executor};
 use crate::net;
@@ -51,18 +52,13 @@ impl Pipe {
     #[inline(never)]
     pub(crate) fn read(&mut self, into: &mut [MaybeUninit<u8>]) -> io::Result<usize> {
         // Signals first: what is written after the buffer was found empty comes with a new one.
-        let signals = self.signals.read(&mut [MaybeUninit::uninit(); 1024]);
+        let signals = (&self.signals).read(&mut [MaybeUninit::uninit(); 1024]);
         let mut buffer = self.buffer(self.side);
-        let count = buffer.len().min(into.len());
-        if count == 0 {
-            return if let Ok(1..) = signals { Err(ErrorKind::WouldBlock.into()) } else { signals };
+        match move_front(&mut buffer, into) {
+            0 if matches!(signals, Ok(1..)) => Err(ErrorKind::WouldBlock.into()),
+            0 => signals,
+            count => Ok(count),
         }
-        let (front, back) = buffer.as_slices();
-        let split = front.len().min(count);
-        into[..split].write_copy_of_slice(&front[..split]);
-        into[split..count].write_copy_of_slice(&back[..count - split]);
-        buffer.drain(..count);
-        Ok(count)
     }
 
     #[inline(never)]
@@ -77,13 +73,13 @@ impl Pipe {
         drop(buffer);
         if before == CAPACITY {
             // A reader that keeps emptying the socket is emptying the buffer too.
-            (0..64).try_for_each(|_| self.signals.write(&[0]).map(drop))?;
+            (0..64).try_for_each(|_| (&self.signals).write(&[0]).map(drop))?;
             return Err(ErrorKind::Interrupted.into());
         }
         if before > 0 {
             return Ok(count);
         }
-        match self.signals.write(&[0]) {
+        match (&self.signals).write(&[0]) {
             // In a full socket, the reader has signals to come.
             Err(error) if error.kind() != ErrorKind::WouldBlock => Err(error),
             _ => Ok(count),

@@ -2,6 +2,7 @@
 
 use crate::net;
 use crate::pipe::Pipe;
+use crate::tunnel::Tunneled;
 use machine::{ConnId, Peer, SocketOption};
 use mio::unix::SourceFd;
 use mio::{Interest, Registry};
@@ -25,7 +26,7 @@ pub(crate) trait Stream {
 /// A TCP or Unix socket.
 pub(crate) struct Socket(pub(crate) OwnedFd);
 
-impl Stream for Socket {
+impl Stream for &Socket {
     #[inline]
     fn read(&mut self, into: &mut [MaybeUninit<u8>]) -> io::Result<usize> {
         let ((filled, _), _) = rustix::net::recv(&self.0, into, RecvFlags::empty())?;
@@ -52,6 +53,12 @@ impl Stream for Socket {
 }
 
 impl Socket {
+    /// Ends both directions. The poller then reports a hang-up.
+    pub(crate) fn shut_down(&self) {
+        // It fails only if the connection has ended already.
+        let _ = rustix::net::shutdown(&self.0, Shutdown::Both);
+    }
+
     /// Whether nothing has arrived: no data, no EOF and no error.
     pub(crate) fn is_silent(&self) -> bool {
         let peeked = rustix::net::recv(&self.0, &mut [0; 1], RecvFlags::PEEK);
@@ -67,14 +74,11 @@ impl io::Read for Socket {
 
 impl io::Write for Socket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        Stream::write(self, bytes)
+        Stream::write(&mut &*self, bytes)
     }
 
     fn write_vectored(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
-        match pieces {
-            [piece] => Stream::write(self, piece),
-            _ => self.write_pieces(pieces),
-        }
+        (&*self).write_pieces(pieces)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -130,11 +134,16 @@ pub(crate) enum AnyStream {
     Tls(Box<TlsSocket>),
     /// A connection within the process.
     Pipe(Pipe),
+    /// A logical connection. Its tunnel has the socket, and reports when it is ready.
+    Tunneled(Tunneled),
 }
 
 impl AnyStream {
     /// Adds the socket to a poller, with the connection's ID as its token.
     pub(crate) fn register(&mut self, registry: &Registry, id: ConnId) -> io::Result<()> {
+        if let AnyStream::Tunneled(_) = self {
+            return Ok(());
+        }
         let interest = Interest::READABLE | Interest::WRITABLE;
         #[cfg(target_os = "linux")]
         let interest = interest | Interest::PRIORITY;
@@ -154,13 +163,17 @@ impl AnyStream {
     }
 
     pub(crate) fn set_option(&self, option: SocketOption) {
-        net::set_option(self.fd(), option);
+        if !matches!(self, AnyStream::Tunneled(_)) {
+            net::set_option(self.fd(), option);
+        }
     }
 
     /// Closes the sending side.
     pub(crate) fn half_close(&mut self) {
-        if let AnyStream::Tls(tls) = self {
-            tls.session.close(&mut tls.socket);
+        match self {
+            AnyStream::Tunneled(tunneled) => return tunneled.half_close(),
+            AnyStream::Tls(tls) => tls.session.close(&mut tls.socket),
+            AnyStream::Socket(_) | AnyStream::Pipe(_) => {}
         }
         net::half_close(self.fd());
     }
@@ -170,34 +183,38 @@ impl Stream for AnyStream {
     #[inline]
     fn read(&mut self, into: &mut [MaybeUninit<u8>]) -> io::Result<usize> {
         match self {
-            AnyStream::Socket(socket) => socket.read(into),
+            AnyStream::Socket(socket) => (&*socket).read(into),
             AnyStream::Tls(tls) => tls.read(into),
             AnyStream::Pipe(pipe) => pipe.read(into),
+            AnyStream::Tunneled(tunneled) => tunneled.read(into),
         }
     }
 
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
-            AnyStream::Socket(socket) => socket.write(bytes),
+            AnyStream::Socket(socket) => (&*socket).write(bytes),
             AnyStream::Tls(tls) => tls.write(&[IoSlice::new(bytes)]),
             AnyStream::Pipe(pipe) => pipe.write(&[IoSlice::new(bytes)]),
+            AnyStream::Tunneled(tunneled) => tunneled.write(&[IoSlice::new(bytes)]),
         }
     }
 
     fn write_pieces(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
         match self {
-            AnyStream::Socket(socket) => socket.write_pieces(pieces),
+            AnyStream::Socket(socket) => (&*socket).write_pieces(pieces),
             AnyStream::Tls(tls) => tls.write(pieces),
             AnyStream::Pipe(pipe) => pipe.write(pieces),
+            AnyStream::Tunneled(tunneled) => tunneled.write(pieces),
         }
     }
 
     fn fd(&self) -> BorrowedFd<'_> {
         match self {
-            AnyStream::Socket(socket) => socket.fd(),
-            AnyStream::Tls(tls) => tls.socket.fd(),
-            AnyStream::Pipe(pipe) => pipe.signals.fd(),
+            AnyStream::Socket(socket) => socket.0.as_fd(),
+            AnyStream::Tls(tls) => tls.socket.0.as_fd(),
+            AnyStream::Pipe(pipe) => pipe.signals.0.as_fd(),
+            AnyStream::Tunneled(tunneled) => tunneled.socket().0.as_fd(),
         }
     }
 }

@@ -43,7 +43,8 @@ impl<M: Machine> Executor<M> {
         self.pending.touched.clear();
     }
 
-    /// Like [`Executor::flush_touched`] at the end of an iteration, marked connections first.
+    /// Like [`Executor::flush_touched`] at the end of an iteration: marked connections first, and
+    /// tunnels last.
     pub(crate) fn flush_turn(&mut self) {
         if self.barriers.gates_moved || self.barriers.opened != self.out.opened() {
             self.retry_gated();
@@ -57,6 +58,17 @@ impl<M: Machine> Executor<M> {
         }
         // The second pass skips connections that are already written.
         self.flush_touched();
+        if !self.sockets.tunnels.is_empty() {
+            self.flush_tunnels();
+        }
+    }
+
+    /// Continues the output of a connection that was blocked.
+    #[inline]
+    pub(crate) fn unblock(&mut self, id: ConnId) {
+        if self.conns.get(id).is_some_and(|conn| std::mem::take(&mut conn.blocked)) {
+            self.write_again(id);
+        }
     }
 
     /// Continues output left by an earlier iteration, at the end of this one if writes are held.

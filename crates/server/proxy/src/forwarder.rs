@@ -11,6 +11,7 @@ mod acknowledgements;
 mod replica_reads;
 mod shutdown;
 mod traffic;
+mod tunnels;
 
 use crate::client::Client;
 use crate::client_state::INVALIDATE_ALL;
@@ -31,6 +32,7 @@ use machine::{
     Token,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use tunnels::{Path, Tunnels};
 
 /// Configuration of a [`Forwarder`].
 pub struct Setup {
@@ -61,6 +63,7 @@ struct WaitingClient {
     since: Instant,
     next: Instant,
     reach: Option<ConnectAttempt>,
+    path: Path,
     /// The server's name has turned out to be a loopback address.
     over_loopback: bool,
     origin: Origin,
@@ -97,6 +100,7 @@ pub struct Forwarder {
     /// The client of each connection attempt.
     attempts: BTreeMap<Token, ConnId>,
     count: u64,
+    tunnels: Tunnels,
     /// The memory for the requests that may have to be sent again.
     budget: Budget,
     acknowledgements: DelayedAcknowledgements,
@@ -136,6 +140,7 @@ impl WaitingClient {
             since,
             next: since,
             reach: None,
+            path: Path::Direct,
             over_loopback: false,
             origin: Origin::Known,
         }
@@ -177,6 +182,7 @@ impl Forwarder {
             closing: BTreeSet::new(),
             attempts: BTreeMap::new(),
             count: 0,
+            tunnels: Tunnels::default(),
             budget: Budget::default(),
             acknowledgements: DelayedAcknowledgements::default(),
             outcomes: Outcomes::default(),
@@ -199,8 +205,7 @@ impl Forwarder {
             self.detach(conn, now, out);
         }
         self.holds.remove(&name);
-        let waiting = self.waiting.iter().filter(|(_, waiting)| waiting.client.route == name);
-        for conn in waiting.map(|(conn, _)| *conn).collect::<Vec<ConnId>>() {
+        for conn in self.forget_tunnels(&name, out) {
             self.connect(conn, now, out);
         }
     }
@@ -256,7 +261,9 @@ impl Forwarder {
         let Some(waiting) = waiting else { return };
         if let Some(old) = waiting.reach.take() {
             self.attempts.remove(&old.token());
+            self.tunnels.on_timeout(waiting.path, now);
         }
+        waiting.path = Path::Direct;
         let is_interrupted = waiting.client.is_interrupted();
         let late = waiting.since + if is_interrupted { RESUME_TIMEOUT } else { CONNECT_TIMEOUT };
         let route = self.ports.route(&waiting.client.route).filter(|_| now < late);
@@ -283,24 +290,45 @@ impl Forwarder {
             self.forget(conn);
             return out.act(Action::StartTls { conn });
         }
+        let source = source_for(&waiting.client, target, waiting.over_loopback, self.source);
+        let target = target.clone();
+        let path = self.begin_attempt(conn, &target, source, now, out);
+        self.reschedule(conn, path.deadline(now).map_or(late, |deadline| deadline.min(late)));
+    }
+
+    /// Starts a waiting client's next attempt, unless it has to wait for a tunnel.
+    fn begin_attempt(
+        &mut self,
+        conn: ConnId,
+        target: &Target,
+        source: Option<IpAddr>,
+        now: Instant,
+        out: &mut Out,
+    ) -> Path {
+        let path = self.choose_path(conn, source, now);
+        let Some(waiting) = self.waiting.get_mut(&conn) else { return path };
         self.count += 1;
-        let (token, client) = (Token(self.count), &waiting.client);
+        let (token, uses_tls) = (Token(self.count), waiting.client.uses_tls());
+        waiting.path = path;
+        waiting.reach = Some(match path {
+            Path::AwaitsTunnel => return path,
+            Path::InTunnel(_, name) => ConnectAttempt::in_tunnel(name, token, out),
+            _ => ConnectAttempt::begin_with(target, source, uses_tls, token, out),
+        });
         self.attempts.insert(token, conn);
-        let source = source_for(client, target, waiting.over_loopback, self.source);
-        waiting.reach =
-            Some(ConnectAttempt::begin_with(target, source, client.uses_tls(), token, out));
-        self.reschedule(conn, late);
+        path
     }
 
     fn failed(&mut self, token: Token, now: Instant) {
         let Some(conn) = self.attempts.remove(&token) else { return };
-        if let Some(waiting) = self.waiting.get_mut(&conn) {
-            waiting.reach = None;
-        }
-        self.reschedule(conn, now + RETRY_DELAY);
+        let Some(waiting) = self.waiting.get_mut(&conn) else { return };
+        waiting.reach = None;
+        let retries_at_once = self.tunnels.on_failed(std::mem::take(&mut waiting.path));
+        self.reschedule(conn, if retries_at_once { now } else { now + RETRY_DELAY });
     }
 
-    fn connected(&mut self, server: ConnId, peer: &Peer, token: Token, out: &mut Out) {
+    /// Gives the client of an attempt its connection to the server.
+    fn pair(&mut self, server: ConnId, peer: &Peer, token: Token, out: &mut Out) {
         let client = self.attempts.remove(&token);
         let waiting = client.and_then(|client| Some((client, self.forget(client)?)));
         let Some((client, mut waiting)) = waiting else { return out.close(server) };
@@ -401,6 +429,9 @@ impl Forwarder {
         if let Some(other) = self.pairs.other(conn) {
             return self.detach(other, now, out);
         }
+        if let Some(token) = self.tunnels.on_closed(conn) {
+            return self.failed(token, now);
+        }
         if let Some(reach) = self.forget(conn).and_then(|waiting| waiting.reach) {
             self.attempts.remove(&reach.token());
         }
@@ -449,7 +480,7 @@ impl Machine for Forwarder {
             Event::Accepted { conn, listener, peer } => {
                 self.accepted(conn, peer, listener, mono, out);
             }
-            Event::Connected { conn, token, peer } => self.connected(conn, peer, token, out),
+            Event::Connected { conn, token, peer } => self.on_connected(conn, peer, token, out),
             Event::ConnectFailed { token, .. } => self.failed(token, mono),
             Event::Resolved { token, addresses } => self.resolved(token, addresses, mono, out),
             Event::Closed { conn, .. } => self.closed(conn, mono, out),

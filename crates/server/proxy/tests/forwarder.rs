@@ -21,12 +21,16 @@ struct Bench {
 impl Bench {
     /// A forwarder from port 6380 to a server at port 1.
     fn new() -> Self {
+        Bench::with_room_for(2)
+    }
+
+    fn with_room_for(clients: usize) -> Self {
         let here = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let setup = Setup {
             bind: vec![(here, true)],
             backlog: 5,
             source: None,
-            clients: 2,
+            clients,
             moves_clients: true,
         };
         let mut bench = Bench {
@@ -399,18 +403,22 @@ const NEXT_SERVER: ConnId = ConnId(3);
 
 impl Bench {
     fn in_replica_set() -> Self {
-        let mut bench = Bench::new();
+        Bench::new().into_replica_set()
+    }
+
+    /// Its route leads to a replica set, and it has connected one client.
+    fn into_replica_set(mut self) -> Self {
         let route = ReplicaSetRoute {
             read_port: 0,
             replica: None,
             tls: RouteTls::Off,
             shares_scripts: true,
         };
-        bench.call(Event::Message { from: Address(0), message: Box::new(route) });
-        bench.accept(CLIENT);
-        bench.connect(SERVER);
-        bench.sent_to(SERVER);
-        bench
+        self.call(Event::Message { from: Address(0), message: Box::new(route) });
+        self.accept(CLIENT);
+        self.connect(SERVER);
+        self.sent_to(SERVER);
+        self
     }
 
     /// The client has the reply log 7, and has written once.
@@ -569,4 +577,62 @@ fn a_subscriber_continues_at_its_position_and_its_write_follows_its_confirmation
     bench.pass_on(NEXT_SERVER, CLIENT, ":2\r\n");
     // The server has counted the proxy's SUBSCRIBE.
     assert_eq!(bench.pass_on(CLIENT, NEXT_SERVER, INCR), encode("holdfast:notice 2; INCR k"));
+}
+
+const OPENER: ConnId = ConnId(10);
+const TUNNEL: ConnId = ConnId(11);
+const THIRD: ConnId = ConnId(12);
+
+impl Bench {
+    /// A second client has asked the server for a tunnel, and a third one waits for the answer.
+    fn opening_tunnel() -> Self {
+        let mut bench = Bench::with_room_for(9).into_replica_set();
+        bench.accept(OPENER);
+        bench.connect(TUNNEL);
+        assert_eq!(bench.sent_to(TUNNEL), encode("DEPLOYMENT PROXIED TUNNEL"));
+        bench.accept(THIRD);
+        assert_eq!(bench.attempts(), (2, 0));
+        bench
+    }
+
+    /// How many attempts have been direct, and how many through a tunnel.
+    fn attempts(&self) -> (usize, usize) {
+        let count = |is_one: fn(&&Action) -> bool| self.actions.iter().filter(is_one).count();
+        let direct = count(|action| matches!(action, Action::Connect { .. }));
+        (direct, count(|action| matches!(action, Action::ConnectInTunnel { .. })))
+    }
+}
+
+#[test]
+fn waiting_clients_join_a_new_tunnel_and_leave_one_that_is_silent() {
+    let mut bench = Bench::opening_tunnel();
+    assert_eq!(bench.pass_on(TUNNEL, TUNNEL, ":1"), "");
+    assert_eq!(bench.pass_on(TUNNEL, TUNNEL, ":1\r\n"), encode("DEPLOYMENT PROXIED RESUMABLE -"));
+    assert_eq!(bench.attempts(), (2, 1));
+    bench.pass(500);
+    bench.accept(ConnId(13));
+    assert_eq!(bench.attempts(), (4, 1));
+    assert!(!bench.closes(TUNNEL) && !bench.closes(THIRD));
+}
+
+#[test]
+fn clients_connect_by_themselves_if_the_server_does_not_accept_a_tunnel() {
+    for reply in [":0\r\n", "-ERR unknown subcommand\r\n", "-DENIED\r\n", ""] {
+        let mut bench = Bench::opening_tunnel();
+        assert_eq!(bench.pass_on(TUNNEL, OPENER, reply), "");
+        bench.pass(500);
+        bench.pass(50);
+        assert_eq!(bench.attempts(), (4, 0), "{reply}");
+        bench.connect(ConnId(13));
+        assert_eq!(bench.sent_to(ConnId(13)), encode("DEPLOYMENT PROXIED RESUMABLE -"));
+    }
+}
+
+#[test]
+fn a_new_primary_is_asked_for_a_tunnel_once() {
+    let mut bench = Bench::opening_tunnel();
+    bench.route(6380, 2);
+    bench.pass(50);
+    assert!(bench.closes(TUNNEL));
+    assert_eq!((bench.attempts(), bench.attempt().1), ((3, 0), 2));
 }

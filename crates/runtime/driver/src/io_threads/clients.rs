@@ -210,7 +210,7 @@ impl Client {
         self.may_read = false;
         let tls_peer = match &self.stream {
             AnyStream::Tls(tls) => Some(tls.peer.clone()),
-            AnyStream::Socket(_) | AnyStream::Pipe(_) => None,
+            AnyStream::Socket(_) | AnyStream::Pipe(_) | AnyStream::Tunneled(_) => None,
         };
         Some(Report::Ended { origin: self.origin, result, tls_peer })
     }

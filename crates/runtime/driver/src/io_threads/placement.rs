@@ -2,7 +2,7 @@
 
 use super::commands::Command;
 use super::execution::WINDOW;
-use crate::conn::{Direction, Link};
+use crate::conn::Link;
 use crate::executor::Executor;
 use crate::stream::AnyStream;
 use machine::{CloseReason, ConnId, Machine, SocketOption};
@@ -28,12 +28,10 @@ pub(crate) struct Threaded {
 }
 
 impl<M: Machine> Executor<M> {
-    /// The I/O thread that should have a connection. The executor keeps its own outgoing
-    /// connections, and those that must be written before the others.
-    pub(crate) fn thread_for(&self, id: ConnId, direction: Direction) -> Option<usize> {
-        self.threads
-            .thread_for(id)
-            .filter(|_| direction == Direction::Incoming && !self.out.is_first(id))
+    /// The I/O thread that should have an accepted socket. The executor keeps those that must be
+    /// written before the others, like its outgoing connections and its tunnels.
+    pub(crate) fn thread_for(&self, id: ConnId) -> Option<usize> {
+        self.threads.thread_for(id).filter(|_| !self.out.is_first(id))
     }
 
     /// Passes a connection of the executor, which is not in its poller, to a thread.
@@ -72,9 +70,9 @@ impl<M: Machine> Executor<M> {
     /// Moves a connection towards the thread that should have it.
     #[cold]
     pub(super) fn place(&mut self, id: ConnId) {
-        let direction = self.conns.get(id).map(|conn| conn.direction);
-        let wanted = direction.and_then(|direction| self.thread_for(id, direction));
+        let thread = self.thread_for(id);
         let Some(conn) = self.conns.get(id) else { return };
+        let wanted = thread.filter(|_| conn.has_accepted_socket());
         match (&mut conn.link, wanted) {
             (Link::Local(stream), Some(thread)) if conn.broken.is_none() => {
                 stream.deregister(&self.sockets.registry);

@@ -5,11 +5,11 @@ use crate::node::Node;
 use crate::request::RequestContext;
 use crate::shared_settings::Edit;
 use deployment::Settings;
-use machine::ClientCertificate;
+use machine::{Action, ClientCertificate};
 use session::{Awaited, Session};
 use wire::command::CommandId;
 use wire::number::parse_u64;
-use wire::proxied::{HOLD_POPS, RouteReply, TOO_MANY_POP_HOLDS};
+use wire::proxied::{HOLD_POPS, RouteReply, TOO_MANY_POP_HOLDS, TUNNEL, TUNNEL_ACCEPTED};
 use wire::reply::Reply;
 use wire::resumable;
 
@@ -19,6 +19,10 @@ const NOT_SHARED: &str = "ERR This server shares no settings. It is in no deploy
 const IN_TRANSACTION: &str = "ERR The settings of a deployment cannot change inside a transaction";
 const LOAD_IS_LOCAL: &str = "ERR ACL LOAD reads the file of one server. Send it to the client port \
     of each server";
+
+fn is_tunnel_request(words: &[&[u8]]) -> bool {
+    matches!(words, [option] if option.eq_ignore_ascii_case(TUNNEL.as_bytes()))
+}
 
 impl Node {
     /// Runs a subcommand of DEPLOYMENT.
@@ -33,6 +37,9 @@ impl Node {
             CommandId::DeploymentReport => return self.deployment_report(words, session, cx),
             CommandId::DeploymentOrder => return self.deployment_order(words, session, cx),
             CommandId::DeploymentReplies => return self.reply_log_command(words, session, cx),
+            CommandId::DeploymentProxied if is_tunnel_request(words) => {
+                return self.accept_tunnel(session, cx);
+            }
             CommandId::DeploymentProxied => self.mark_proxied(words, session, cx),
             CommandId::DeploymentRoute => self.describe_route(words, session, cx),
             CommandId::DeploymentLogin => self.log_in_for_proxy(words, session, cx),
@@ -41,6 +48,19 @@ impl Node {
         };
         if let Err(error) = result {
             Reply::new(cx.buffer, session.protocol).error(error);
+        }
+    }
+
+    /// `DEPLOYMENT PROXIED TUNNEL`. It needs no permission, because each connection in the tunnel
+    /// is admitted and authenticates by itself. I/O threads could not share a tunnel's work.
+    fn accept_tunnel(&self, session: &Session, cx: &mut RequestContext<'_>) {
+        let has_replied = cx.out.sent(session.conn) > 0 || cx.out.queued(session.conn) > 0;
+        let is_unused = !has_replied && cx.buffer.is_empty() && !session.modes.is_proxied;
+        let is_possible = self.config.is_replica_set() && self.config.clients.io_threads == 1;
+        if is_unused && is_possible && !session.modes.tls {
+            cx.out.act(Action::AcceptTunnel { conn: session.conn, reply: TUNNEL_ACCEPTED });
+        } else {
+            Reply::new(cx.buffer, session.protocol).integer(0);
         }
     }
 

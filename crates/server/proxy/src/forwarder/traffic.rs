@@ -11,7 +11,9 @@ use machine::{Action, ConnId, Instant, Out};
 impl Forwarder {
     pub(super) fn received(&mut self, conn: ConnId, bytes: &[u8], now: Instant, out: &mut Out) {
         let Some(End { other, client, finished: false }) = self.pairs.end_mut(conn) else {
-            if self.waiting.get(&conn).is_some_and(|own| own.origin == Origin::Returned) {
+            if self.tunnels.is_in_handshake(conn) {
+                return self.on_handshake_reply(conn, bytes, now, out);
+            } else if self.waiting.get(&conn).is_some_and(|own| own.origin == Origin::Returned) {
                 let Ok(len) = self.restore(conn, bytes, now, out) else { return out.close(conn) };
                 out.consumed(len);
             }
