@@ -344,8 +344,8 @@ pub enum Action {
         /// The server's address in the network. It sees a TCP client from there, with port 0.
         address: SocketAddr,
     },
-    /// Makes an outgoing plaintext TCP connection a *tunnel*, which can carry further connections to
-    /// the same listener. The connection itself goes on as the first of them, and the tunnel ends
+    /// Makes an outgoing plaintext TCP connection a *tunnel*, which can carry further connections
+    /// to the same listener. The connection itself goes on as the first one, and the tunnel ends
     /// with the last. The peer must have used [`Action::AcceptTunnel`].
     StartTunnel {
         /// The connection, which has no queued output.

@@ -18,8 +18,8 @@ const ENTRY_OVERHEAD: usize = 64;
 const REFRESH_BYTES: usize = MAX_BYTES / 4;
 /// How long a primary keeps the history without a subscriber. A proxy gives up long before that.
 const LIFETIME: Span = Span::secs(60);
-/// Begins the argument of the PING that sets the position: `messages PREVIOUS NEXT`. After a replica
-/// has come online, a copy of the history follows that line.
+/// Begins the argument of the PING that sets the position: `messages PREVIOUS NEXT`. After a
+/// replica has come online, a copy of the history follows that line.
 const NOTE_PREFIX: &str = "messages ";
 
 /// A message, or a step to another position if it has no topic.
@@ -238,8 +238,8 @@ impl MessageHistory {
         Some(note)
     }
 
-    /// Whether this many subscribers should be sent the position now: after each note, and otherwise
-    /// at the cost of at most one write for each message.
+    /// Whether this many subscribers should be sent the position now: after each note, and
+    /// otherwise at the cost of at most one write for each message.
     pub(crate) fn take_refresh(&mut self, subscribers: usize) -> bool {
         let (messages, bytes) = self.unannounced;
         let is_due = self.has_new_note || bytes >= REFRESH_BYTES && messages >= subscribers;

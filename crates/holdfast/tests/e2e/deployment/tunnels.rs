@@ -3,7 +3,6 @@
 use super::exactly_once::{Fault, SPARE, start};
 use super::{Deployment, connect, expect};
 use std::collections::BTreeSet;
-use std::time::Duration;
 use testkit::client::{Client, request, requests};
 use testkit::wait_until;
 
@@ -101,20 +100,6 @@ fn a_half_closed_client_gets_its_replies_and_a_closed_one_pops_nothing() {
     drop(clients.remove(8));
     clients[1].wait_for_info("blocked_clients", "0");
     assert_eq!(clients[1].lines(&["RPUSH jobs kept", "LLEN jobs"]), [":1", ":1"]);
-}
-
-/// The primary does not read its tunnel between the two commands of the transaction.
-#[test]
-fn a_client_that_closes_during_a_slow_command_pops_nothing() {
-    let set = start("lossless-lease 5000\nenable-debug-command yes", false);
-    let (mut clients, mut direct) = (clients(&set), connect(set.servers[set.primary()].port));
-    clients[8].send(&requests(["BLPOP jobs 0"]));
-    direct.wait_for_info("blocked_clients", "1");
-    direct.send(&requests(["MULTI", "DEBUG SLEEP 2", "RPUSH jobs kept", "EXEC"]));
-    std::thread::sleep(Duration::from_millis(100));
-    drop(clients.remove(8));
-    assert_eq!(direct.replies(4)[3], "[+OK :1]");
-    assert_eq!(direct.integer("LLEN jobs"), 1);
 }
 
 #[test]

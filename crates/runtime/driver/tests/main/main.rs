@@ -5,6 +5,7 @@ mod connect;
 mod event_loop;
 mod process;
 mod tls_links;
+mod tunnels;
 
 use machine::{Action, Event, Instant, Machine, Now, Out, Span};
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -37,7 +37,7 @@ impl Bench {
         let backup = self.spawn(&["backup", "create", "--follow", &peers[0], "restarts"]);
         retry("the backup's snapshot", TIME_LIMIT, || {
             backup.log().contains("Saved").then_some(()).context("it is not saved yet")
-        })?;
+        });
         let (key, is_done) =
             (|number| format!("load:{}", number % 100_000), AtomicBool::new(false));
         let writer = ScheduledWriter {

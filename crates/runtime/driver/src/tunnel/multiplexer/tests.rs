@@ -1,3 +1,5 @@
+//! Tests of two multiplexers that exchange their frames in memory.
+
 use super::*;
 use machine::Rng;
 
