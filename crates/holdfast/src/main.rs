@@ -4,6 +4,7 @@
 //! program.
 
 mod addresses;
+mod help;
 mod install;
 mod metrics_port;
 mod panics;
@@ -11,7 +12,7 @@ mod process;
 mod proxy;
 mod server;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use cli::consistency::{check, example};
 use ops::launcher::{local, up};
 use std::error::Error;
@@ -75,9 +76,9 @@ enum Tool {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Run and supervise a local cluster or Sentinel deployment in the foreground
+    /// Run a local replica set, cluster or Sentinel deployment in the foreground
     Up(up::Options),
-    /// Increment counters in a cluster or Sentinel deployment and report lost writes
+    /// Increment counters, and report lost or repeated writes, errors and downtime
     ///
     /// The progress line counts reads (R) and writes (W), each with its errors. `lost` counts
     /// acknowledged writes that are missing, and `noack` writes that were applied but not
@@ -94,7 +95,7 @@ enum Tool {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Serve a live web page for a cluster, a Sentinel group or a primary and its replicas
+    /// Serve a live web page that shows the servers, their load and their failovers
     Dashboard(ops::dashboard::Options),
     /// Report the risks of a deployment, with their remedies, and explain recent failovers
     Doctor(ops::doctor::Options),
@@ -154,7 +155,9 @@ fn main() -> ExitCode {
         (_, Some("cluster")) => return ops::cluster::main(&args[2..]),
         _ => {}
     }
-    run_tool(Cli::parse().command, &args)
+    let matches = help::with_groups(Cli::command()).get_matches();
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    run_tool(cli.command, &args)
 }
 
 /// Runs a subcommand that clap has parsed from `args`.
