@@ -12,6 +12,9 @@ use testkit::{Certificates, Process, TIMEOUT, TestDir, holdfast, ports, retry, t
 
 const DEFAULT_HOST: &str = "10.0.0.1";
 const HOSTS: [&str; 3] = [DEFAULT_HOST, "10.0.0.2", "10.0.0.3"];
+/// The first client port of `up --replica-set`, and the proxy ports that follow from it.
+const UP_PORT: u16 = 6379;
+const UP_PROXY_PORTS: std::ops::Range<u16> = UP_PORT + 500..UP_PORT + 503;
 /// The subcommands that keep running, and what each prints once it is ready.
 const DAEMONS: [(&str, &str); 4] = [
     ("holdfast server", "Ready to accept connections"),
@@ -138,7 +141,7 @@ impl Hosts {
     fn run_page(&mut self, page: &str) {
         for Block { marker, text } in blocks(page) {
             let text = text.replace("\\\n", "").replace("cargo run --release --", "holdfast");
-            let text = text.replace("holdfast up", "holdfast up --port 30001");
+            let text = text.replace("holdfast up", &format!("holdfast up --port {UP_PORT}"));
             let marker: Vec<&str> = marker.iter().map(String::as_str).collect();
             match marker[..] {
                 [] => {}
@@ -223,8 +226,10 @@ impl Hosts {
             result += gap;
             match owner.zip(number.parse().ok()) {
                 Some((owner, port)) => {
-                    let local = self.ports.entry((owner.into(), port));
-                    result += &local.or_insert_with(|| ports::reserve_range(6)).to_string();
+                    let first = if UP_PROXY_PORTS.contains(&port) { UP_PORT } else { port };
+                    let local = self.ports.entry((owner.into(), first));
+                    let local = *local.or_insert_with(|| ports::reserve_range(6));
+                    result += &(local + (port - first)).to_string();
                 }
                 None if number.starts_with("10.0.0.") => result += "127.0.0.1",
                 None => result += number,
