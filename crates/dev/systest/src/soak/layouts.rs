@@ -4,7 +4,7 @@
 //! Hosts are network namespaces. In turn, every process is killed, every host is isolated and every
 //! pair of hosts is partitioned, for [`FAULT`] each, while a client on its own host writes to the
 //! primary that the Sentinels report. A layout survives a fault if writes resume during it. The
-//! faults that it does not survive are listed in [`LAYOUTS`] and in docs/guarantees.md.
+//! faults that it does not survive are listed in [`LAYOUTS`] and in the README of each example.
 //!
 //! Finally, [`address`] tests the virtual IP that `holdfast-vip` moves.
 
@@ -165,6 +165,6 @@ fn play(layout: &'static Layout, fault: Fault, name: &str) -> Result<()> {
     let outage = format!("{:.1} s", history.longest_outage(period).as_secs_f64());
     let (word, outage) = if survived { ("yes", &*outage) } else { ("no", "-") };
     println!("{name} {word:<9} {outage:>11} {lost:>5}");
-    ensure!(survived != layout.fatal.contains(&fault), "is not as docs/guarantees.md says");
+    ensure!(survived != layout.fatal.contains(&fault), "is not as the README of the example says");
     Ok(())
 }
