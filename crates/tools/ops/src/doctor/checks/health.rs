@@ -279,6 +279,9 @@ fn unreachable(report: &mut Report<'_>) {
             _ if node.is_rejecting && error.starts_with("BUSY") => {
                 "Wait for the script, or end it with SCRIPT KILL or FUNCTION KILL."
             }
+            _ if node.is_rejecting && error.contains("max number of clients") => {
+                "Stop some of its clients, and then raise maxclients."
+            }
             _ if node.is_rejecting => "It is running. Check credentials, permissions and renames.",
             _ if deployment.is_declared() => {
                 "Look for a damaged file in its log. Otherwise restart it, or start an empty \
