@@ -44,7 +44,9 @@ fn clients_share_a_socket_before_and_after_a_failover_and_keep_their_state() {
         client.ok(&format!("SELECT {}", index % 16));
     }
     for round in 1..=2 {
-        clients.iter_mut().for_each(|client| client.send(&requests(["INCR n", "CLIENT GETNAME"])));
+        for client in &mut clients {
+            client.send(&requests(["INCR n", "CLIENT GETNAME"]));
+        }
         for (index, client) in clients.iter_mut().enumerate() {
             assert_eq!(client.replies(2)[1], format!("client-{index}"));
         }
@@ -70,7 +72,9 @@ fn each_client_is_admitted_authenticated_and_killed_by_itself() {
     direct.ok("CONFIG SET maxclients 40");
     assert!(Client::connect(port).rest().contains("max number of clients reached"));
     direct.ok("CONFIG SET maxclients 1000");
-    clients.iter_mut().for_each(|client| assert_eq!(client.line("PING"), "+PONG"));
+    for client in &mut clients {
+        assert_eq!(client.line("PING"), "+PONG");
+    }
     clients.clear();
     wait_until("the end of the clients", || listed(&mut direct, "name=").is_empty());
 }
@@ -124,10 +128,14 @@ fn a_primary_with_io_threads_keeps_its_tunnels_and_accepts_no_new_one() {
     let mut set = start(LONG_LEASE, false);
     let mut clients = clients(&set);
     set.configure(&["io-threads", "2"]);
-    clients.iter_mut().for_each(|client| client.ok("SET k v"));
+    for client in &mut clients {
+        client.ok("SET k v");
+    }
     assert!(sockets_of_primary(&set) < CLIENTS / 2);
     set.replace_primary(Fault::Failover);
-    clients.iter_mut().for_each(|client| client.ok("SET k v"));
+    for client in &mut clients {
+        client.ok("SET k v");
+    }
     assert!(sockets_of_primary(&set) >= CLIENTS);
 }
 
