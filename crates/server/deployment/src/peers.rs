@@ -165,8 +165,10 @@ impl Peers {
 
     /// Has every address that answers polled again at once.
     pub(crate) fn refresh(&mut self, now: Instant) {
-        // A request of this very instant may have been sent before the change.
-        self.outdated_at = now + Span(1);
+        // No earlier request counts, even one with this very time or, if the caller's time is from
+        // the start of the event-loop iteration, with a later one.
+        let asked = self.peers.values().filter_map(|peer| peer.asked);
+        self.outdated_at = asked.fold(now, Instant::max) + Span(1);
     }
 
     /// Closes all connections, and forgets the reports.
@@ -326,5 +328,20 @@ impl Entry {
         } else if self.addresses.is_empty() {
             self.unresolved_since.get_or_insert(now);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_answer_to_a_request_from_before_a_refresh_does_not_count() {
+        let (mut peers, asked) = (Peers::default(), Some(Instant(10)));
+        let address = Address::new("10.0.0.1", 6379).expect("an address");
+        peers.peers.insert(address, Peer { asked, answered: asked, ..Peer::default() });
+        assert!(peers.is_complete());
+        peers.refresh(Instant(5));
+        assert!(!peers.is_complete());
     }
 }
