@@ -25,6 +25,8 @@ pub(crate) enum Rule {
     AddFirst,
     /// An exchange of replicas leaves a shard the copies that it needs to write and to restart.
     KeepWritable,
+    /// A shard loses no surplus or exchanged copy while one of its servers is stopping.
+    KeepSuccessor,
     /// A node that is to stop safely stays while its shard has no other copy, or while the other
     /// witnesses are no majority.
     StayWhileNeeded,

@@ -117,7 +117,11 @@ fn remove_copy<'o>(layout: &Layout<'o>, shard: &Shard<'o>) -> Planned {
         (!layout.keeps(*node), suitability, crowding(*node, shard.nodes()))
     });
     match worst.filter(|_| shard.replicas.len() > layout.shape.replicas) {
+        Some(_) if let Some(node) = shard.stopping() => {
+            Err(Next::Wait(format!("Waiting for {node}, which is stopping")))
+        }
         Some(node) => {
+            Rule::KeepSuccessor.assert(shard.nodes().all(|node| !node.is_stopping));
             Rule::Healthy.assert(layout.is_whole && shard.syncing().is_none());
             Rule::AddFirst.assert(layout.kept_in(shard) > layout.shape.replicas);
             step(node, Order::Release, format!("Removing the surplus replica {node} of {primary}"))

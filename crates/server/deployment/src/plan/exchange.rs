@@ -60,7 +60,7 @@ pub(super) fn suitability(replica: Node<'_>, from: &Shard<'_>, to: &Shard<'_>) -
 fn is_allowed(seen: &Observation<'_>, layout: &Layout<'_>) -> bool {
     seen.is_stable
         && seen.absent.is_empty()
-        && layout.shards.iter().all(|shard| shard.stage == Stage::Regular)
+        && layout.shards.iter().all(|own| own.stage == Stage::Regular && own.stopping().is_none())
 }
 
 fn is_full(layout: &Layout<'_>, shard: &Shard<'_>) -> bool {

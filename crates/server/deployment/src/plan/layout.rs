@@ -50,6 +50,11 @@ impl<'o> Shard<'o> {
         }
     }
 
+    /// A server that is about to exit. It may count on each of the other copies.
+    pub(super) fn stopping(&self) -> Option<Node<'o>> {
+        self.nodes().find(|node| node.is_stopping && Rule::KeepSuccessor.applies())
+    }
+
     /// A server that is not in sync yet.
     pub(super) fn syncing(&self) -> Option<Node<'o>> {
         self.nodes().find(|node| !self.is_in_sync(*node))

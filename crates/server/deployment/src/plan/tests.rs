@@ -412,6 +412,11 @@ fn removal_case(rule: Rule) -> (World, &'static str) {
         Rule::KeepWritable => {
             (crowded_cluster().with(2, |report| report.needed_copies = 2), "Exchanging")
         }
+        Rule::KeepSuccessor => {
+            // The last replica of the first shard has been added because the others are stopping.
+            let cluster = World::formed(6, 2, 2).with_all(|report| report.shape.replicas = 1);
+            (cluster.stopping(&[0, 1], false), "Removing")
+        }
         Rule::StayWhileNeeded | Rule::ReserveFirst | Rule::SavedByMajority | Rule::OutlastTrust => {
             unreachable!("other tests remove {rule:?}")
         }
@@ -422,7 +427,8 @@ fn removal_case(rule: Rule) -> (World, &'static str) {
 fn every_rule_is_needed() {
     use Rule::*;
     let rules = [Unanimity, OneDataset, LostData, StrayKeys, DistinctIds, CurrentGeneration];
-    for rule in rules.into_iter().chain([WholeSet, ServedSlots, Healthy, AddFirst, KeepWritable]) {
+    let more = [WholeSet, ServedSlots, Healthy, AddFirst, KeepWritable, KeepSuccessor];
+    for rule in rules.into_iter().chain(more) {
         let (world, harm) = removal_case(rule);
         for removed in [Some(rule), None] {
             REMOVED.set(removed);
