@@ -101,7 +101,7 @@ impl Default for Admission {
 
 impl Admission {
     /// Opens a session for a new connection, or rejects the connection and returns false.
-    /// `capacity` is a further limit on the number of sessions, such as the file descriptors.
+    /// `capacity` is the limit on the number of sessions, normally [`Admission::capacity`].
     pub fn accept(
         &self,
         sessions: &mut Sessions,
@@ -112,7 +112,7 @@ impl Admission {
         out: &mut Out,
     ) -> bool {
         let user = self.acl.default_user();
-        if sessions.len() >= capacity.min(self.max_clients as usize) {
+        if sessions.len() >= capacity {
             out.queue(conn, format!("-{TOO_MANY_CLIENTS}\r\n").as_bytes());
         } else if self.is_local_only() && !is_local(peer) {
             out.queue(conn, DENIED.as_bytes());
@@ -126,6 +126,11 @@ impl Admission {
         }
         out.close_after_flush(conn);
         false
+    }
+
+    /// `maxclients`, as a number of sessions.
+    pub fn capacity(&self) -> usize {
+        self.max_clients as usize
     }
 
     /// Whether protected mode rejects remote clients.

@@ -47,6 +47,9 @@ pub const DEPLOYMENT: u32 = 1 << 17;
 /// Demanded by every command: closed for a session that has authenticated while its server may
 /// have missed a change of the deployment's users.
 pub const VERIFIED: u32 = 1 << 18;
+/// Demanded by every command: closed for a session that a member of a deployment has accepted
+/// beyond `maxclients`, until a request shows whether it is that of another server.
+pub const PROVISIONAL: u32 = 1 << 19;
 /// Demanded by every command: closed when a session needs the slow path in any case.
 pub const ALL: u32 = 1 << 31;
 
@@ -92,7 +95,7 @@ pub fn demands(spec: &Command) -> u32 {
         (has(flag::WRITE) || has(flag::READONLY) && spec.id != CommandId::Lolwut, DATA),
         (matches!(spec.id, Eval | Evalsha | Fcall), DATA),
         (matches!(spec.id, CommandId::Auth | CommandId::Hello | CommandId::Scan), DEPLOYMENT),
-        (true, VERIFIED | ALL),
+        (true, VERIFIED | PROVISIONAL | ALL),
     ];
     use CommandId::{Discard, Eval, Evalsha, Exec, Fcall, Multi, Ping, Quit, Reset, Watch};
     rules.into_iter().filter(|(applies, _)| *applies).fold(0, |word, (_, bit)| word | bit)

@@ -2,10 +2,59 @@
 //!
 //! Each stopping node first reports that it is stopping, and then reads the reports of the others.
 //! So of two nodes that stop together, at least one does not count on the other.
+//!
+//! A stopping primary counts on the replicas whose reports it reads. Its polls therefore say that
+//! it is stopping, and those replicas refuse an order to leave that was already under way.
 
+use crate::order::ORDER_LIFETIME;
 use crate::report::Report;
 use crate::rule::Rule;
-use lossless::WitnessRef;
+use lossless::{ShardId, WitnessRef};
+use machine::Span;
+
+/// The option of DEPLOYMENT REPORT that carries a [`Reliance`].
+const STOPPING: &str = "STOPPING";
+/// For how long after such a poll an order may arrive from a manager that did not know of the stop.
+/// The manager may have an older report of the primary than of the order's recipient.
+const RELIANCE_TIME: Span = Span::millis(3 * ORDER_LIFETIME.as_millis());
+
+/// The statement of a stopping primary that it counts on the replicas of its shard.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Reliance {
+    shard: ShardId,
+    term: u64,
+}
+
+impl Reliance {
+    /// The statement of the server with this report, if that is a stopping primary of a cluster.
+    pub fn of(report: &Report) -> Option<Self> {
+        let shard = report.shard.filter(|_| report.is_stopping && !report.slots.is_empty())?;
+        Some(Reliance { shard, term: report.term })
+    }
+
+    /// Parses the arguments of DEPLOYMENT REPORT.
+    pub fn parse(words: &[&[u8]]) -> Option<Self> {
+        let [option, shard, term] = words else { return None };
+        let shard = ShardId::parse(str::from_utf8(shard).ok()?)?;
+        let term = wire::number::parse_u64(term)?;
+        (*option == STOPPING.as_bytes()).then_some(Reliance { shard, term })
+    }
+
+    pub(crate) fn words(self) -> [String; 3] {
+        [STOPPING.into(), self.shard.to_string(), self.term.to_string()]
+    }
+
+    /// Whether the statement is about the server with this report, and the primary has not been
+    /// replaced yet.
+    pub fn concerns(self, own: &Report) -> bool {
+        own.shard == Some(self.shard) && own.term <= self.term
+    }
+
+    /// Whether the server that has received the statement `age` ago has to stay in its shard.
+    pub fn binds(self, own: &Report, age: Span) -> bool {
+        self.concerns(own) && age < RELIANCE_TIME && Rule::KeepSuccessor.applies()
+    }
+}
 
 /// Why a node has to stay.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -33,7 +33,7 @@ mod settings;
 mod vote;
 
 pub use declaration::{Declaration, Shape, check_name, parse_peers};
-pub use departure::Need;
+pub use departure::{Need, Reliance};
 pub use manager::{Announcement, Manager, Situation, State, Status};
 pub use observation::ClusterNode;
 pub use order::{ORDER_LIFETIME, Order};

@@ -8,6 +8,7 @@ pub(crate) mod history;
 pub use announcement::{Announcement, State, Status};
 
 use crate::declaration::Declaration;
+use crate::departure::Reliance;
 use crate::observation::{ClusterNode, Observation};
 use crate::order::Order;
 use crate::peers::{Peer, Peers};
@@ -492,6 +493,8 @@ impl Manager {
                 words.extend(Announcement::words(own, &self.status, ready, self.is_leaving, until));
             } else if situation.wants_pop_hold {
                 words.push(wire::proxied::HOLD_POPS.into());
+            } else if let Some(reliance) = Reliance::of(own) {
+                words.extend(reliance.words());
             }
             words
         };

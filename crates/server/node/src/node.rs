@@ -32,7 +32,7 @@ use crate::snapshot::Snapshot;
 use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
 use authority::restart::Mode;
 use authority::role::Role;
-use deployment::Manager;
+use deployment::{Manager, Reliance};
 use lossless::WitnessService;
 use machine::{
     Action, Address, CloseReason, ConnId, Detail, Event, FileError, FileOutput, Instant, Level,
@@ -43,6 +43,7 @@ use session::acl::AclState;
 use session::event_log::EventLog;
 use session::tls::Certificates;
 use session::{Sessions, Subscriptions, Tracking, gate};
+use std::collections::VecDeque;
 use store::access::LfuPolicy;
 use store::command::Expired;
 use store::keyspace::Keyspace;
@@ -96,6 +97,9 @@ pub struct Node {
     pub(crate) blocking: BlockedClients,
     pub(crate) limits: ClientLimits,
     pub(crate) listings: ClientLists,
+    /// The IDs of the sessions that were [accepted beyond `maxclients`](gate::PROVISIONAL), oldest
+    /// first. Some may have ended or been admitted since.
+    pub(crate) provisional: VecDeque<u64>,
     pub(crate) monitors: Monitors,
     pub(crate) replays: Replays,
     pub(crate) subscriptions: Subscriptions,
@@ -137,6 +141,8 @@ pub struct Node {
     pub(crate) shared: SharedSettings,
     pub(crate) changes: Changes,
     pub(crate) verification: Verification,
+    /// The last statement of a stopping primary that counts on this server, and when it arrived.
+    pub(crate) reliance: Option<(Reliance, Instant)>,
     /// In cluster mode only.
     pub(crate) clustering: Option<ClusterState>,
 
@@ -242,6 +248,8 @@ impl Node {
             retirements: Retirements::default(),
             changes: Changes::default(),
             verification: Verification::default(),
+            reliance: None,
+            provisional: VecDeque::new(),
             proxy_route: ProxyRoute::new(setup.proxy.filter(|_| !clustered)),
             manager: Manager::new(machine::Rng::new(seed.rotate_left(41)).next_u64()),
             clustering: clustered.then(|| ClusterState::new(setup.control, setup.proxy)),

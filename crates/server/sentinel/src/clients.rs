@@ -28,8 +28,9 @@ impl Sentinel {
     pub(crate) fn accepted(&mut self, conn: ConnId, peer: &Peer, now: Instant, out: &mut Out) {
         let has_proxy = self.groups.values().any(|group| group.settings.proxy_port > 0);
         let limit = self.server_config.clients_with_proxy.filter(|_| has_proxy);
-        let capacity = limit.map_or(usize::MAX, |limit| limit as usize);
-        if self.server_config.admission.accept(&mut self.sessions, capacity, conn, peer, now, out) {
+        let admission = &self.server_config.admission;
+        let capacity = admission.capacity().min(limit.map_or(usize::MAX, |limit| limit as usize));
+        if admission.accept(&mut self.sessions, capacity, conn, peer, now, out) {
             self.stats.connections += 1;
         } else {
             self.stats.rejected += 1;

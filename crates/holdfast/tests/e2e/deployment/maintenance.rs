@@ -224,3 +224,29 @@ fn a_shard_outlives_the_stop_of_all_its_servers() {
 
     cluster.stop(&staying);
 }
+
+/// The manager may have sent the order just before it learnt of the stop.
+#[test]
+fn a_replica_on_which_a_stopping_primary_counts_refuses_to_be_emptied() {
+    let directives = "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 2\nsave \"\"\n\
+                      shutdown-on-sigterm safe\nlossless-lease 3000";
+    let mut cluster = Deployment::start(6, directives);
+    // The first three servers are the witnesses. Without the third, both primaries have to stay.
+    cluster.configure(&["deployment-paused", "yes"]);
+    let primaries = cluster.with_role("primary");
+    assert_eq!(primaries, [0, 1]);
+    cluster.servers[2].process.kill();
+    // One of them is the manager, which has its own kind of poll.
+    cluster.signal(&primaries, Signal::TERM);
+    for primary in primaries {
+        cluster.servers[primary].dir.wait_for_log("keeps running until the manager");
+    }
+    for replica in &cluster.servers[3..] {
+        let mut manager = connect(replica.port);
+        let report = manager.line("DEPLOYMENT REPORT");
+        let (_, clock) = report.split_once("clock:").expect("the clock");
+        let clock: String = clock.chars().take_while(char::is_ascii_digit).collect();
+        let reply = manager.line(&format!("DEPLOYMENT ORDER {clock} RELEASE"));
+        assert!(reply.contains("needs it as a successor"), "{reply}");
+    }
+}

@@ -1,8 +1,9 @@
 //! An operator's mistakes, and the procedures that discard data on purpose.
 
-use super::{Deployment, PASSWORD, expect, query, tool};
+use super::{Deployment, PASSWORD, connect, expect, query, tool};
 use rustix::process::Signal;
 use std::fs;
+use testkit::client::Client;
 use testkit::{Outcome, Server, TestDir, until, wait_until};
 
 const CLUSTER: &str = "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1";
@@ -182,4 +183,41 @@ fn a_small_server_that_has_to_take_over_keeps_the_keys_and_returns_the_role() {
     wait_until("the eviction", || {
         query(set.proxy(0), "DBSIZE").is_ok_and(|keys| keys != format!(":{KEYS}"))
     });
+}
+
+/// Opens connections that authenticate and then send nothing, as a leaking pool does.
+fn leak_connections(port: u16) -> Vec<Client> {
+    let open = |_| {
+        let mut client = Client::connect(port);
+        client.ok(&format!("AUTH {PASSWORD}"));
+        client
+    };
+    (0..150).map(open).collect()
+}
+
+#[test]
+fn servers_that_are_full_of_clients_still_admit_each_other() {
+    let mut set = Deployment::start(3, "maxclients 40\nlossless-lease 3000");
+    let primary = set.primary();
+    let (restarted, other) = ((primary + 1) % 3, (primary + 2) % 3);
+    let (port, mut admin) = (set.servers[primary].port, connect(set.servers[primary].port));
+    admin.ok("SET k v");
+    set.servers[restarted].process.kill();
+    let mut leaked = [port, set.servers[other].port].map(leak_connections);
+    let mut late = connect(port);
+    assert_eq!(late.line("GET k"), "-ERR max number of clients reached");
+    assert_eq!(late.rest(), "");
+    assert!(Client::connect(port).line("REPLCONF capa eof").contains("max number of clients"));
+    assert!(leaked[0][60].rest().contains("max number of clients"));
+
+    set.servers[restarted] = set.options(set.servers[restarted].port, "").start();
+    expect(set.servers[restarted].port, "INFO deployment", "deployment_ready:1");
+    expect(set.servers[restarted].port, "INFO replication", "lossless_witnesses_reachable:3");
+    wait_until("three copies", || admin.line("INFO replication").contains("lossless_copies:3"));
+
+    // A waiting connection is admitted if there is room when it sends its request.
+    let mut waiting = connect(port);
+    leaked[0].clear();
+    expect(port, "GET k", "v");
+    assert_eq!(waiting.line("GET k"), "v");
 }

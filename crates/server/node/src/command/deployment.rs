@@ -9,9 +9,9 @@ use authority::discard::{Proof, Release};
 use authority::mode::ModeChange;
 use cluster::NodeId;
 use cluster::message::FailoverCause;
-use deployment::{Announcement, ORDER_LIFETIME, Order};
+use deployment::{Announcement, ORDER_LIFETIME, Order, Reliance};
 use lossless::{Address, Membership, Motive};
-use machine::{Level, Out};
+use machine::{Level, Now, Out};
 use session::Session;
 use wire::command::{self, CommandId};
 use wire::number::parse_u64;
@@ -24,7 +24,7 @@ const NOT_SPARE: &str = "ERR This server is not a spare";
 type Outcome = Result<(), &'static str>;
 
 impl Node {
-    /// `DEPLOYMENT REPORT [HOLD-POPS | announcement ...]`.
+    /// `DEPLOYMENT REPORT [HOLD-POPS | STOPPING shard term | announcement ...]`.
     pub(super) fn deployment_report(
         &mut self,
         words: &[&[u8]],
@@ -41,7 +41,13 @@ impl Node {
         }
         let own = self.own_report(cx.now);
         reply.bulk(own.to_string().as_bytes());
-        if let Some(announcement) = Announcement::parse(words) {
+        let announcement = Announcement::parse(words);
+        let reliance = Reliance::parse(words)
+            .or_else(|| announcement.as_ref().and_then(|manager| Reliance::of(&manager.report)));
+        if let Some(reliance) = reliance.filter(|reliance| reliance.concerns(&own)) {
+            self.reliance = Some((reliance, cx.now.mono));
+        }
+        if let Some(announcement) = announcement {
             let is_leaving = announcement.is_leaving;
             if self.manager.on_announcement(announcement, &own, cx.now.mono) && is_leaving {
                 self.proxy_route.hold(cx.out);
@@ -94,6 +100,9 @@ impl Node {
             Order::Replicate(node, address) => NodeId::parse(node.as_bytes())
                 .map(|id| self.replicate_from_node(id, address.target(), now, cx.out))
                 .ok_or("ERR Invalid node ID"),
+            Order::Release if self.is_relied_on(now) => {
+                Err("ERR The primary of this server is stopping, and needs it as a successor")
+            }
             Order::Release => return self.release(session, cx),
             Order::Declare(shards, replicas) => {
                 let line = format!("deployment-shards {shards} deployment-replicas {replicas}");
@@ -178,6 +187,12 @@ impl Node {
             self.lossless.step_down();
         }
         self.lossless.configure(&self.config);
+    }
+
+    fn is_relied_on(&self, now: Now) -> bool {
+        self.reliance.is_some_and(|(reliance, received)| {
+            reliance.binds(&self.own_report(now), now.mono.since(received))
+        })
     }
 
     fn is_empty_spare(&self) -> bool {

@@ -51,13 +51,13 @@ impl Node {
         self.set_slow_ticks();
         self.apply_memory_config(changed, out);
         self.set_log_level(out);
-        let clients = &self.config.clients;
+        let (clients, reserved) = (&self.config.clients, self.reserved_connections());
         out.act(Action::SetIoThreads { count: clients.io_threads });
         out.set_host(HostSettings {
             keepalive: (clients.keepalive > 0).then(|| Span::secs(clients.keepalive)),
             crash_log: self.config.process.crash_log,
             log_format: self.config.process.log_format,
-            connections: self.config.admission.max_clients,
+            connections: self.config.admission.max_clients.saturating_add(reserved),
             title: retitled.then(|| config::title(&self.config)),
         });
         self.stream.set_limit(self.config.repl_backlog_size);

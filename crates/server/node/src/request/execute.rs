@@ -219,6 +219,9 @@ impl Node {
             shut = closed & demands != 0;
         }
         if shut {
+            if session.closed_gates & gate::PROVISIONAL != 0 {
+                self.check_provisional(spec, session)?;
+            }
             demands |= admit::demands_of_queue(spec.id, session);
             if session.transaction.queue.is_some() {
                 demands |= self.demands_in_queue(spec, args);

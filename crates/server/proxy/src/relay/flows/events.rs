@@ -178,8 +178,9 @@ impl Relay {
         }
         let Some(listening) = self.frontends.of_listener(listener) else { return out.close(conn) };
         let front = self.migrations.serving_frontend(listening);
-        let capacity = self.links.client_capacity();
-        if !self.frontends[front].admission.accept(sessions, capacity, conn, peer, now.mono, out) {
+        let admission = &self.frontends[front].admission;
+        let capacity = admission.capacity().min(self.links.client_capacity());
+        if !admission.accept(sessions, capacity, conn, peer, now.mono, out) {
             return;
         }
         self.links.set_client_count(sessions.len());
