@@ -240,6 +240,19 @@ tests:
             exp_annotations:
               summary: "A replica of bad is connected but not in the in-sync set"
               description: "holdfast lossless status names it. Check its link, CPU and disk."
+  - name: HoldfastDeploymentWaiting
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_deployment_info{job="holdfast", instance="bad", state="waiting"}', values: 1x30}
+      - {series: 'holdfast_deployment_info{job="holdfast", instance="good", state="changing"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastDeploymentWaiting
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning, state: waiting}
+            exp_annotations:
+              summary: "The manager cannot bring the deployment of bad to its declared state"
+              description: "deployment_step in INFO deployment names the cause."
   - name: HoldfastSickHost
     interval: 1m
     input_series:

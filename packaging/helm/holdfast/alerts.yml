@@ -131,6 +131,13 @@ groups:
         annotations:
           summary: "A replica of {{ $labels.instance }} is connected but not in the in-sync set"
           description: "holdfast lossless status names it. Check its link, CPU and disk."
+      - alert: HoldfastDeploymentWaiting
+        expr: holdfast_deployment_info{state="waiting"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The manager cannot bring the deployment of {{ $labels.instance }} to its declared state"
+          description: "deployment_step in INFO deployment names the cause."
       - alert: HoldfastSickHost
         expr: holdfast_lossless_health_info{state!="ok"} == 1
         for: 1m

@@ -146,8 +146,19 @@ impl Node {
 
     /// The next step or the problem, unless the deployment is as declared.
     pub fn deployment_state(&self, now: Now) -> Option<String> {
+        let (state, text) = self.deployment_status(now);
+        (state != State::Ok).then(|| text.into())
+    }
+
+    /// The manager's status, unless this node still answers CLUSTERDOWN, as it does for a moment
+    /// after the founding. Scripts begin to write when they see the state `ok`.
+    fn deployment_status(&self, now: Now) -> (State, &str) {
         let status = self.manager.status(now.mono);
-        (status.state != State::Ok).then(|| status.text.clone())
+        let topology = self.clustering.as_ref().and_then(ClusterState::topology);
+        if status.state == State::Ok && topology.is_some_and(|topology| !topology.ok) {
+            return (State::Changing, "Waiting for this node's cluster_state to become ok");
+        }
+        (status.state, &status.text)
     }
 
     /// The `deployment` section of INFO.
@@ -172,7 +183,7 @@ impl Node {
         if let Some(address) = manager.and_then(|manager| manager.address.as_ref()) {
             field("deployment_manager", address);
         }
-        field("deployment_state", &self.manager.status(now.mono).state.name());
+        field("deployment_state", &self.deployment_status(now).0.name());
         if let Some(text) = self.deployment_state(now) {
             field("deployment_step", &text);
         }
