@@ -22,12 +22,13 @@ pub struct Options {
     /// Any server of the deployment, or a name that resolves to all of them
     #[arg(value_name = "HOST:PORT", value_parser = |word: &str| address::parse_or(word, 6379))]
     node: Address,
-    /// Number of shards
+    /// Number of shards [default: unchanged]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=500))]
-    shards: u16,
-    /// Number of replicas of each shard
+    shards: Option<u16>,
+    /// Number of replicas of each shard [default: unchanged]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=15))]
-    replicas: u16,
+    #[arg(required_unless_present = "shards")]
+    replicas: Option<u16>,
     /// Do nothing unless these numbers need fewer servers than there are
     #[arg(long)]
     only_in: bool,
@@ -94,7 +95,6 @@ impl Shape {
 /// The deployment cannot be read, it has too few servers, or one rejects the numbers.
 pub fn run(options: &Options) -> Result<(), Error> {
     let connector = options.connection.connector(TIMEOUT)?;
-    let wanted = Shape { shards: options.shards.into(), replicas: options.replicas.into() };
     let addresses = match resolve(&options.node) {
         Err(Error::Resolve(host, error)) if options.if_exists && is_unknown_name(&error) => {
             println!("The name {host} does not exist, so no server has to give up its data.");
@@ -103,6 +103,7 @@ pub fn run(options: &Options) -> Result<(), Error> {
         addresses => addresses?,
     };
     let mut scaler = Scaler::new(&options.node, &addresses, connector)?;
+    let wanted = scaler.wanted(options)?;
     if options.only_in && addresses.len().max(scaler.present_size()?) <= wanted.servers() {
         println!("No server has to give up its data.");
         return Ok(());
@@ -214,6 +215,23 @@ impl Scaler {
     /// The servers that answer.
     fn members(&self) -> impl Iterator<Item = &Node> {
         self.deployment.nodes.iter().filter(|node| self.is_member(node))
+    }
+
+    /// The numbers in the options. A missing one is the largest that a server declares, so that no
+    /// shard or replica is removed without a request.
+    fn wanted(&self, options: &Options) -> client::Result<Shape> {
+        let mut largest = Shape { shards: 1, replicas: 1 };
+        if options.shards.is_none() || options.replicas.is_none() {
+            for node in self.members() {
+                let declared = self.declared(node)?;
+                largest.shards = largest.shards.max(declared.shards);
+                largest.replicas = largest.replicas.max(declared.replicas);
+            }
+        }
+        Ok(Shape {
+            shards: options.shards.map_or(largest.shards, usize::from),
+            replicas: options.replicas.map_or(largest.replicas, usize::from),
+        })
     }
 
     /// How many servers are declared to hold data, or still do: an earlier run may have declared

@@ -25,7 +25,7 @@ fn deployment(count: u16, more: &str) -> Vec<Server> {
 }
 
 fn scale(seed: &str, replicas: &str, more: &[&str]) -> Outcome {
-    let words = ["scale", seed, "--shards", "1", "--replicas", replicas];
+    let words = ["scale", seed, "--replicas", replicas];
     Outcome::of(holdfast_command(&words).args(more))
 }
 
@@ -80,17 +80,25 @@ fn only_in_completes_a_removal_that_was_declared_before() {
     let servers = deployment(4, "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1");
     let seed = at(servers[0].port);
     let writes = "SET {a}key 1\nSET {b}key 1\n";
-    Outcome::with_input(
-        &mut holdfast_command(&["cli", "-c", "-p", &servers[0].port.to_string()]),
-        writes,
-    );
+    let mut cli = holdfast_command(&["cli", "-c", "-p", &servers[0].port.to_string()]);
+    let replies = Outcome::with_input(&mut cli, writes).text();
+    assert_eq!(replies.matches("OK").count(), 2, "{replies}");
     for server in &servers {
         server.client().ok("CONFIG SET deployment-shards 1 deployment-replicas 2");
     }
     // If the manager has been faster, there is nothing to wait for.
-    scale(&seed, "2", &["--only-in"]).assert_code(0);
+    scale(&seed, "2", &["--only-in", "--shards", "1"]).assert_code(0);
     let keys = Vec::from_iter(servers.iter().map(|server| server.client().integer("DBSIZE")));
     assert_eq!(keys, [2, 2, 2, 0]);
+}
+
+#[test]
+fn a_number_that_is_not_given_stays_as_declared() {
+    let servers = deployment(4, "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1");
+    let seed = at(servers[0].port);
+    let said = scale(&seed, "1", &[]).assert_code(0).text();
+    assert!(said.contains("without data: none."), "{said}");
+    Outcome::of(&mut holdfast_command(&["scale", &seed])).assert_code(2);
 }
 
 #[test]
