@@ -65,7 +65,9 @@ impl ProxyTls {
         };
         let needs_ca = servers.tls || settings.auth_clients != ClientAuth::No;
         if needs_ca && servers.cacert.is_none() && servers.cacertdir.is_none() {
-            return Err(String::from("--tls and client certificates require --cacert"));
+            return Err(String::from(
+                "--tls and client certificates require --cacert or --cacertdir",
+            ));
         }
         let context = TlsContext::default();
         context.load(&settings).map_err(|why| format!("Failed to configure TLS: {why}"))?;

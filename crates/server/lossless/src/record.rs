@@ -1,4 +1,4 @@
-//! The record that witnesses store for a shard, and its text form (docs/reference/files.md).
+//! The record that witnesses store for a shard, and its text form (docs/internals/formats.md).
 
 use crate::address::Address;
 use crate::data_term::DataTerm;

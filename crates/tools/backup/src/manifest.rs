@@ -1,4 +1,4 @@
-//! The description of one backup, and its file format (docs/reference/files.md).
+//! The description of one backup, and its file format (docs/internals/formats.md).
 
 use super::segment::{Header, Position};
 use planner::Slots;

@@ -1,4 +1,4 @@
-//! A file of the log, and its format (docs/reference/files.md).
+//! A file of the log, and its format (docs/internals/formats.md).
 //!
 //! The log has the writes of all shards in one sequence, in which those to each slot keep their
 //! order. A *generation* is a run of segments without a gap.

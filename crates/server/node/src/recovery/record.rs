@@ -1,7 +1,7 @@
 //! The restart record, `replicas-PORT.conf`: the replication state that a node persists for its
 //! next start.
 //!
-//! docs/reference/files.md describes the format. Readers ignore lines that they do not know, so
+//! docs/internals/formats.md describes the format. Readers ignore lines that they do not know, so
 //! older versions still find `history`, `previous` and `replicas`.
 
 use super::group::Group;

@@ -180,7 +180,7 @@ impl Failover {
             }
             (Some("restart"), _) => "The primary restarted, and its data may have been stale.",
             (Some("sick"), _) => "The primary asked to be replaced: its disk or network was bad.",
-            (Some("manual"), _) => "An operator requested the failover.",
+            (Some("manual"), _) => "An operator, the manager or a stopping primary requested it.",
             (Some("force"), _) => {
                 "An operator forced the failover, without waiting for the primary."
             }
