@@ -127,6 +127,9 @@ impl Node {
             verification.deadline().filter(|_| scripting.paused().is_none()),
             runs_cron.then_some(*next_cron),
         ];
-        deadlines.into_iter().flatten().min()
+        // Each event-loop iteration runs this, and `flatten().min()` takes far more instructions.
+        let never = Instant(u64::MAX);
+        let earliest = deadlines.iter().fold(never, |min, due| min.min(due.unwrap_or(never)));
+        (earliest != never).then_some(earliest)
     }
 }
