@@ -44,8 +44,9 @@ fn every_alert_rule_passes_its_unit_test() {
     }
 }
 
-/// A lossless primary, its replica, a cluster node, a Sentinel and a proxy.
-fn processes() -> [Monitored; 5] {
+/// A lossless primary, its replica, a cluster node, a Sentinel, a proxy, and a server that waits
+/// for the other servers of its deployment.
+fn processes() -> [Monitored; 6] {
     let primary = Monitored::with(&[]);
     let port = primary.server.port;
     let replica = Monitored::with(&["--replicaof", "127.0.0.1", &port.to_string()]);
@@ -64,7 +65,9 @@ fn processes() -> [Monitored; 5] {
         })
     });
     assert_eq!(proxy.server.client().line("SET key value"), "+OK");
-    [primary, replica, node, sentinel, proxy]
+    let peers = [(); 3].map(|()| local(ports::reserve())).join(" ");
+    let declared = Monitored::with(&["--deployment-name", "shop", "--deployment-peers", &peers]);
+    [primary, replica, node, sentinel, proxy, declared]
 }
 
 /// A backup and a mirror of `source`, with their metrics ports.
