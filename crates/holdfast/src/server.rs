@@ -184,9 +184,10 @@ pub(crate) fn adjust_open_files_limit(
     let spare = SPARE_FILES + machine::io_thread_files(config.clients.io_threads);
     let least = u64::from(clients) + spare;
     // Listeners, files and a cluster's links take some more.
-    let wanted = least + 96;
+    let wanted = least + 96 + config.reserved_files();
     let limit = driver::raise_open_files(wanted).map_err(|error| error.to_string())?;
-    if limit >= least {
+    let possible = config.max_clients_within(limit.saturating_sub(spare));
+    if possible >= u64::from(clients) {
         return Ok(limit.min(wanted));
     }
     if limit <= spare {
@@ -197,7 +198,8 @@ pub(crate) fn adjust_open_files_limit(
         log(Level::Warning, &why);
         return Err(why);
     }
-    config.admission.max_clients = (limit - spare) as u32;
+    config.admission.max_clients = possible as u32;
+    let least = least + config.reserved_files();
     let lines = [
         format!(
             "You requested maxclients of {clients} requiring at least {least} max file descriptors."

@@ -26,10 +26,9 @@ pub(crate) fn reserve_files(
     // A blocked or subscribed client of the proxy takes two.
     let clients = u64::from(config.admission.max_clients);
     let available = available_files(3 * clients)?;
-    let reserved = if config.is_declared() { node::RESERVED_CONNECTIONS.into() } else { 0 };
-    let share = available.saturating_sub(clients + reserved).max(available / 3);
+    let share = available.saturating_sub(clients + config.reserved_files()).max(available / 3);
     config.clients.possible = config.clients.possible.saturating_sub(share);
-    let left = (available - share).max(1);
+    let left = config.max_clients_within(available - share).max(1);
     if left < clients {
         config.admission.max_clients = left as u32;
         let text = format!(

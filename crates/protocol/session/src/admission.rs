@@ -101,18 +101,18 @@ impl Default for Admission {
 
 impl Admission {
     /// Opens a session for a new connection, or rejects the connection and returns false.
-    /// `capacity` is the limit on the number of sessions, normally [`Admission::capacity`].
+    /// The caller decides by [`Admission::capacity`] and its own limits whether there is room.
     pub fn accept(
         &self,
         sessions: &mut Sessions,
-        capacity: usize,
+        has_room: bool,
         conn: ConnId,
         peer: &Peer,
         now: Instant,
         out: &mut Out,
     ) -> bool {
         let user = self.acl.default_user();
-        if sessions.len() >= capacity {
+        if !has_room {
             out.queue(conn, format!("-{TOO_MANY_CLIENTS}\r\n").as_bytes());
         } else if self.is_local_only() && !is_local(peer) {
             out.queue(conn, DENIED.as_bytes());

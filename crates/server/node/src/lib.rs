@@ -53,7 +53,6 @@ pub use fresh_start::FreshStart;
 pub use lossless::LeaseKeeper;
 pub use node::{Node, Setup};
 pub use recovery::{DataFile, Stamp, newer_data_file, restart_record_name};
-pub use request::RESERVED_CONNECTIONS;
 pub use shared_settings::SharedSettings;
 
 use wire::{REDIS_VERSION, VERSION};

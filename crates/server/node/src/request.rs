@@ -20,7 +20,6 @@ mod script;
 mod script_host;
 mod transaction;
 
-pub use accept::RESERVED_CONNECTIONS;
 pub(crate) use admit::LOADING;
 pub(crate) use deployment::credentials;
 pub(crate) use execute::{Call, CommandDispatch, RequestContext, specs};

@@ -30,7 +30,8 @@ impl Sentinel {
         let limit = self.server_config.clients_with_proxy.filter(|_| has_proxy);
         let admission = &self.server_config.admission;
         let capacity = admission.capacity().min(limit.map_or(usize::MAX, |limit| limit as usize));
-        if admission.accept(&mut self.sessions, capacity, conn, peer, now, out) {
+        let has_room = self.sessions.len() < capacity;
+        if admission.accept(&mut self.sessions, has_room, conn, peer, now, out) {
             self.stats.connections += 1;
         } else {
             self.stats.rejected += 1;

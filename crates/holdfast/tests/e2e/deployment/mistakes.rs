@@ -221,3 +221,19 @@ fn servers_that_are_full_of_clients_still_admit_each_other() {
     expect(port, "GET k", "v");
     assert_eq!(waiting.line("GET k"), "v");
 }
+
+#[test]
+fn a_low_limit_on_open_files_lowers_maxclients_and_keeps_the_reserved_connections() {
+    for proxy in ["", "proxy-port 0"] {
+        let set = Deployment::declare(3, "");
+        let _server = set.options(set.first, proxy).ulimit("-n 200").start();
+        let mut admin = connect(set.first);
+        let limit = admin.line("CONFIG GET maxclients");
+        let refusal = admin.line("CONFIG SET maxclients 160");
+        assert!(refusal.contains("not able to handle"), "{refusal} with {limit}");
+
+        let _leaked = leak_connections(set.first);
+        assert_eq!(connect(set.first).line("INFO"), "-ERR max number of clients reached");
+        expect(set.first, "DEPLOYMENT REPORT", "shop");
+    }
+}

@@ -281,7 +281,8 @@ impl Node {
         let started = self.config.clients.io_threads.max(self.config.clients.earlier_io_threads);
         let threads = started.max(config.clients.io_threads);
         let wanted = config.admission.max_clients;
-        let possible = config.clients.possible.saturating_sub(machine::io_thread_files(threads));
+        let files = config.clients.possible.saturating_sub(machine::io_thread_files(threads));
+        let possible = config.max_clients_within(files);
         if u64::from(wanted) <= possible {
             Ok(())
         } else if threads > started {

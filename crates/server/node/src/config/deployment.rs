@@ -5,6 +5,11 @@ use super::{Config, ConfigError};
 use ::deployment::{Declaration, Shape, check_name, parse_peers};
 use machine::Span;
 
+/// The least number of connections that a server of a deployment accepts beyond `maxclients`.
+const RESERVED_CONNECTIONS: u64 = 64;
+/// A witness may have connections from each server's data plane, control plane and manager.
+const RESERVED_PER_SERVER: u64 = 3;
+
 /// What the server's deployment should be.
 #[derive(Clone, Debug)]
 pub struct Deployment {
@@ -50,6 +55,20 @@ impl Config {
     /// Whether these declare a replica set.
     pub fn is_replica_set(&self) -> bool {
         self.is_declared() && !self.cluster.enabled
+    }
+
+    /// The file descriptors for the connections that are reserved for the other servers.
+    pub fn reserved_files(&self) -> u64 {
+        if !self.is_declared() {
+            return 0;
+        }
+        RESERVED_CONNECTIONS.max(RESERVED_PER_SERVER * self.shape().data_nodes() as u64)
+    }
+
+    /// The highest `maxclients` for which `files` descriptors are enough. The reserved connections
+    /// come first, but get at most half, so that a server with a very low limit still has clients.
+    pub fn max_clients_within(&self, files: u64) -> u64 {
+        files - self.reserved_files().min(files / 2)
     }
 
     /// Checks that the directives fit together.
@@ -117,4 +136,19 @@ pub(super) fn peers(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     // The default port is not known yet, and does not matter here.
     parse_peers(&text, u16::MAX)?;
     Ok(text.to_ascii_lowercase())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reserved_connections_grow_with_the_cluster_and_leave_files_for_clients() {
+        let mut config = Config::default();
+        assert_eq!(config.max_clients_within(1000), 1000);
+        config.deployment.name = "shop".into();
+        assert_eq!([1000, 100, 1].map(|files| config.max_clients_within(files)), [936, 50, 1]);
+        (config.cluster.enabled, config.deployment.shards) = (true, 40);
+        assert_eq!(config.max_clients_within(1000), 640);
+    }
 }

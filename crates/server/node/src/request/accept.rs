@@ -12,9 +12,6 @@ use session::admission::TOO_MANY_CLIENTS;
 use session::{Session, gate};
 use wire::command::{Command, CommandId};
 
-/// How many connections a server of a deployment accepts beyond `maxclients`.
-pub const RESERVED_CONNECTIONS: u32 = 64;
-
 impl Node {
     /// Opens a session, unless the connection is rejected.
     pub(crate) fn accepted(
@@ -33,8 +30,7 @@ impl Node {
         let is_full = self.admitted_sessions() >= self.config.admission.capacity();
         let may_be_server = !is_proxied && listener != Token::IN_PROCESS;
         let has_room = !is_full || may_be_server && self.find_reserved_room(out);
-        let (admission, capacity) = (&self.config.admission, if has_room { usize::MAX } else { 0 });
-        if admission.accept(&mut self.sessions, capacity, conn, peer, now.mono, out) {
+        if self.config.admission.accept(&mut self.sessions, has_room, conn, peer, now.mono, out) {
             self.statistics.connections += 1;
         } else {
             self.statistics.rejected_connections += 1;
@@ -59,8 +55,7 @@ impl Node {
         let clients = &self.config.clients;
         let threads = machine::io_thread_files(clients.io_threads.max(clients.earlier_io_threads));
         let used = threads + u64::from(self.config.admission.max_clients);
-        let wanted = if self.config.is_declared() { RESERVED_CONNECTIONS } else { 0 };
-        clients.possible.saturating_sub(used).min(wanted.into()) as u32
+        clients.possible.saturating_sub(used).min(self.config.reserved_files()) as u32
     }
 
     /// The number of sessions that count towards `maxclients`, including one that has been taken.

@@ -73,7 +73,8 @@ impl Node {
         if changes.is_empty() {
             return;
         }
-        let possible = u32::try_from(config.clients.possible).unwrap_or(u32::MAX);
+        let possible = config.max_clients_within(config.clients.possible);
+        let possible = u32::try_from(possible).unwrap_or(u32::MAX);
         let limit = possible.max(self.config.admission.max_clients);
         config.admission.max_clients = config.admission.max_clients.min(limit);
         self.apply_config(config, out);

@@ -180,7 +180,7 @@ impl Relay {
         let front = self.migrations.serving_frontend(listening);
         let admission = &self.frontends[front].admission;
         let capacity = admission.capacity().min(self.links.client_capacity());
-        if !admission.accept(sessions, capacity, conn, peer, now.mono, out) {
+        if !admission.accept(sessions, sessions.len() < capacity, conn, peer, now.mono, out) {
             return;
         }
         self.links.set_client_count(sessions.len());
