@@ -21,7 +21,8 @@ macro_rules! listed {
 }
 
 listed! {
-    /// A rule without which two nodes write to one slot, or a failover loses more than it must.
+    /// A rule without which two nodes write to one slot, a failover loses more than it must, or a
+    /// shard stays without a primary.
     Rule {
         /// A lease needs the grants of a majority of the voters.
         GrantMajority,
@@ -89,6 +90,9 @@ listed! {
         NoEpochWhenReplaced,
         /// Nor does a lossless primary without the witnesses' lease, whatever its write lease.
         WitnessLease,
+        /// A lossless primary without slots replicates from a primary of its shard that has slots,
+        /// whatever their epochs.
+        ElectedWithoutSlots,
         /// A change is announced only once the data plane has applied it.
         AppliedFirst,
         /// A claim is announced only once it is saved.

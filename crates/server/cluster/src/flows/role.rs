@@ -153,7 +153,14 @@ impl Cluster {
     ) {
         // A primary without slots loses none to the replica that has replaced it.
         let successor = self.members.successor_of_empty(self.members.shard_primary());
-        let newer = sender.filter(|sender| self.slots.is_newer_primary(*sender, &self.members));
+        // The witnesses may have elected this node in place of a node that had just lost the slots.
+        // Their holder cannot serve them, so this node has to replace it in a further election.
+        let may_stand_again =
+            self.data.lossless != Lossless::Off && self.rules.applies(Rule::ElectedWithoutSlots);
+        let newer = sender.filter(|sender| {
+            self.slots.is_newer_primary(*sender, &self.members)
+                || may_stand_again && self.slots.has_slots_of_shard(*sender, &self.members)
+        });
         if let Some(id) = successor.or(newer.map(|key| self.members.known(key))).map(Member::id) {
             self.follow(now, id, out);
         }

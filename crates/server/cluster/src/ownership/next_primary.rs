@@ -63,12 +63,25 @@ impl Slots {
         } else {
             other.slots() > 0
         };
-        is_newer
-            && old.slots() == 0
-            && other.is_primary()
-            && !members.is_stepping_down(sender)
-            && members.share_shard(sender, members.my_key())
+        is_newer && is_alternative(sender, members)
     }
+
+    /// Whether `sender` has the shard's slots, while this primary has none and is importing none.
+    pub(crate) fn has_slots_of_shard(&self, sender: MemberKey, members: &Members) -> bool {
+        members.me().is_primary()
+            && !self.has_imported_keys()
+            && !self.has_atomic_import()
+            && members.known(sender).slots() > 0
+            && is_alternative(sender, members)
+    }
+}
+
+/// Whether this shard's primary has no slots, and `sender` is another primary of the shard.
+fn is_alternative(sender: MemberKey, members: &Members) -> bool {
+    members.known(members.shard_primary()).slots() == 0
+        && members.known(sender).is_primary()
+        && !members.is_stepping_down(sender)
+        && members.share_shard(sender, members.my_key())
 }
 
 /// The new primary of a shard whose last slots `taker` has taken. A successor goes first: it has

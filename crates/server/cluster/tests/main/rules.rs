@@ -69,6 +69,9 @@ fn case(rule: Rule) -> (fn(), &'static str) {
         Rule::WitnessLease => {
             (a_deposed_target_sees_a_later_epoch_of_its_source, "it has a new epoch")
         }
+        Rule::ElectedWithoutSlots => {
+            (the_witnesses_elect_a_replica_that_inherits_no_slot, "it cannot stand again")
+        }
         Rule::SavedFirst => (
             migration::a_slot_stays_with_a_target_whose_disk_was_full,
             "announced before it was saved",
@@ -262,6 +265,23 @@ fn a_replica_has_missed_lossless_mode() {
     rig.kill(0);
     rig.run(BOUND);
     assert!(rig.is_replica(3), "it was elected without the witnesses");
+}
+
+/// The replica's view is that after its primary has stepped down to an earlier primary.
+fn the_witnesses_elect_a_replica_that_inherits_no_slot() {
+    let mut rig = Rig::running(1);
+    rig.servers[3].seen.borrow_mut().lossless = Lossless::InSync;
+    rig.run(SECOND);
+    rig.cut(&[3]);
+    let topology = rig.topology(3);
+    let primary = topology.owner(0).expect("the slot has an owner").id;
+    for (first, last) in topology.ranges(primary) {
+        assert_eq!(rig.say(3, &format!("DELSLOTSRANGE {first} {last}")), "+OK");
+    }
+    rig.send(3, ToCluster::Elected { primary, cause: None });
+    rig.wait("its promotion", SECOND, |rig| !rig.is_replica(3));
+    rig.world.heal_all();
+    assert!(rig.until(BOUND, |rig| rig.is_replica(3)), "it cannot stand again");
 }
 
 fn a_replica_brings_another_shards_offset() {
