@@ -137,6 +137,11 @@ impl LosslessMode {
     ) {
         let record = self.protocol.tenure().map(|tenure| tenure.record());
         if record.is_none() && self.protocol.record().is_some() {
+            // The rule *no offset before the election*. Copies are compared by term and offset, so
+            // further bytes under the loaded term would hide that an old snapshot lacks writes.
+            let has_old_term = self.followers.announced.is_none() && stream.term().is_some();
+            let has_grown = stream.restored_position().is_some_and(|(_, at)| at != stream.end());
+            debug_assert!(!(has_old_term && has_grown), "the offset has grown before the election");
             return;
         }
         let online = replicas

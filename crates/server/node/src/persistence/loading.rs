@@ -336,6 +336,11 @@ impl Loading {
                     warn_of(item, &self.part.path, out);
                     self.origin.note(item);
                     self.recent.note(item, self.origin);
+                    // In a lossless shard, only an elected primary may delete keys.
+                    if self.origin.term.is_some() {
+                        self.expired_before = None;
+                        self.loader.keep_expired();
+                    }
                 }
             }
         }

@@ -91,6 +91,11 @@ impl Loader {
         self.keys_empty
     }
 
+    /// Loads expired keys from now on, whatever [`LoadOptions::expired_before`] was.
+    pub fn keep_expired(&mut self) {
+        self.options.expired_before = None;
+    }
+
     /// Loads all items of a batch, prefetching their buckets.
     ///
     /// # Errors

@@ -226,6 +226,19 @@ fn a_restored_primary_waits_for_its_late_replica_even_after_a_clean_restart() {
 }
 
 #[test]
+fn a_restarted_primary_deletes_expired_keys_only_after_its_election() {
+    let mut d = shard(with_replica);
+    assert_eq!(d.ask(0, "SET short 1 PX 1000"), "OK");
+    d.world.kill(d.machines[1]);
+    d.shut_down(0, "SHUTDOWN SAVE");
+    d.world.run_for(Span::secs(2));
+    d.restart(0);
+    d.wait(0, "rdb_last_load_keys_loaded", "2");
+    d.restart(1);
+    assert_serves(&mut d, 0, "EXISTS old short", ":1");
+}
+
+#[test]
 fn a_new_primary_founds_a_second_shard_only_on_request() {
     let mut d = Deployment::with(1, 6, |config| {
         configured(config);
