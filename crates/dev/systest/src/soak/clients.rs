@@ -5,7 +5,7 @@
 //! Sentinels, behind `holdfast proxy --sentinel`, which only forwards bytes.
 
 mod programs;
-mod site;
+pub(super) mod site;
 
 use super::Options;
 use crate::lan::Lan;

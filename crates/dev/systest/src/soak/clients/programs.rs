@@ -5,7 +5,7 @@
 
 use super::site::CLIENT;
 use crate::lan::Lan;
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -17,6 +17,7 @@ use testkit::{Process, TestDir, eventually, npm, pip};
 const WORKER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of requests that show that an application is working.
 const PROGRESS: usize = 5;
+const DEBIAN_PACKAGES: &str = "ruby-sidekiq php-cli php-redis";
 
 pub(super) struct Application {
     name: &'static str,
@@ -65,6 +66,10 @@ pub(super) struct Packages {
 
 impl Packages {
     pub(super) fn install() -> Result<Self> {
+        for program in ["ruby", "sidekiq", "php"] {
+            let missing = || format!("{program} is missing; install {DEBIAN_PACKAGES}");
+            Command::new(program).arg("--version").output().with_context(missing)?;
+        }
         let cache = testkit::tree::target_dir().join("tmp");
         let node = npm::modules(&cache, &["ioredis@6.2.0", "redis@6.4.0", "bullmq@6.9.0"])?;
         let python = pip::packages(&cache, &["redis==8.2.1", "celery==5.7.0", "rq==3.1.0"])?;

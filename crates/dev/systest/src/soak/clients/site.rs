@@ -1,6 +1,7 @@
 //! Three hosts with a server each, and a fourth with the proxy.
 
 use crate::lan::{Host, Lan};
+use crate::soak::disk::Disk;
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use std::fs;
@@ -11,10 +12,10 @@ use std::time::Duration;
 use testkit::connection::{Address, Connection, field};
 use testkit::{Process, Program, TestDir, eventually};
 
-pub(super) const HOSTS: [Host; 4] = [Host::A, Host::B, Host::C, CLIENT];
-pub(super) const CLIENT: Host = Host::D;
+pub(in crate::soak) const HOSTS: [Host; 4] = [Host::A, Host::B, Host::C, CLIENT];
+pub(in crate::soak) const CLIENT: Host = Host::D;
 /// The servers and the proxy have the default port, so that the clients need no setting at all.
-const PORT: u16 = 6379;
+pub(in crate::soak) const PORT: u16 = 6379;
 const SENTINEL_PORT: u16 = 26379;
 const SERVERS: [usize; 3] = [0, 1, 2];
 
@@ -53,7 +54,7 @@ impl Fault {
     }
 }
 
-pub(super) struct Site<'l> {
+pub(in crate::soak) struct Site<'l> {
     lan: &'l Lan,
     topology: Topology,
     /// The program of the servers.
@@ -61,16 +62,36 @@ pub(super) struct Site<'l> {
     servers: Vec<Process>,
     /// The Sentinels and the proxy.
     others: Vec<Process>,
+    /// The disk of the first server, which only the control for sick hosts has.
+    pub(in crate::soak) disk: Option<Disk>,
     dir: TestDir,
 }
 
 impl<'l> Site<'l> {
     /// Returns when the proxy accepts writes.
     pub(super) fn start(lan: &'l Lan, holdfast: &Path, topology: Topology) -> Result<Self> {
+        Self::start_in(lan, holdfast, topology, (TestDir::new(), None))
+    }
+
+    /// Starts Valkey with default timeouts and `appendfsync always`. The primary is on the first
+    /// host, and has a disk of its own.
+    pub(in crate::soak) fn start_with_disk(lan: &'l Lan, holdfast: &Path) -> Result<Self> {
+        let dir = TestDir::new();
+        fs::create_dir(dir.file("disk"))?;
+        let disk = Disk::with_journal(&dir.file("disk"))?;
+        Self::start_in(lan, holdfast, Topology::Valkey, (dir, Some(disk)))
+    }
+
+    fn start_in(
+        lan: &'l Lan,
+        holdfast: &Path,
+        topology: Topology,
+        (dir, disk): (TestDir, Option<Disk>),
+    ) -> Result<Self> {
         let is_valkey = topology == Topology::Valkey;
         let program = if is_valkey { Program::Valkey.locate()? } else { holdfast.into() };
-        let (servers, others, dir) = (Vec::new(), Vec::new(), TestDir::new());
-        let mut site = Site { lan, topology, program, servers, others, dir };
+        let (servers, others) = (Vec::new(), Vec::new());
+        let mut site = Site { lan, topology, program, servers, others, disk, dir };
         for server in SERVERS {
             fs::create_dir(site.dir.file(&server.to_string()))?;
             fs::write(site.dir.file(&format!("{server}/server.conf")), site.directives(server))?;
@@ -123,18 +144,24 @@ impl<'l> Site<'l> {
         let mut command = Command::new(&self.program);
         command.args((self.topology != Topology::Valkey).then_some("server"));
         command.arg(self.dir.file(&format!("{server}/server.conf")));
+        if let Some(disk) = &self.disk {
+            command.args(["--appendfsync", "always"]);
+            if server == 0 {
+                command = disk.command(command.arg("--dir").arg(self.dir.file("disk")));
+            }
+        }
         self.spawn(HOSTS[server], &command, &format!("server-{server}"))
     }
 
-    /// The Sentinels wait for as long as Holdfast's lease lasts.
     fn start_sentinel(&mut self, server: usize) -> Result<()> {
         let (file, primary) =
             (self.dir.file(&format!("{server}/sentinel.conf")), self.lan.address(HOSTS[0]));
-        let directives = format!(
-            "sentinel monitor mymaster {primary} {PORT} 2\n\
-             sentinel down-after-milliseconds mymaster 1000\n\
-             sentinel failover-timeout mymaster 3000\n"
-        );
+        let mut directives = format!("sentinel monitor mymaster {primary} {PORT} 2\n");
+        if self.disk.is_none() {
+            // The Sentinels wait for as long as Holdfast's lease lasts.
+            directives += "sentinel down-after-milliseconds mymaster 1000\n\
+                           sentinel failover-timeout mymaster 3000\n";
+        }
         fs::write(&file, directives)?;
         let mut command = Command::new(&self.program);
         command.arg(file).arg("--sentinel");
@@ -147,7 +174,7 @@ impl<'l> Site<'l> {
         Connection::with_timeout(Duration::from_secs(2), Address(address))?.query("INFO")
     }
 
-    fn is_primary(&self, server: usize) -> bool {
+    pub(in crate::soak) fn is_primary(&self, server: usize) -> bool {
         self.info(server, PORT).is_ok_and(|info| field(&info, "role") == Some("master"))
     }
 
@@ -206,7 +233,7 @@ impl<'l> Site<'l> {
         self.settle()
     }
 
-    pub(super) fn logs(&self) -> String {
+    pub(in crate::soak) fn logs(&self) -> String {
         let processes = self.servers.iter().chain(&self.others);
         processes.map(|process| format!("---\n{}\n", process.log_tail())).collect()
     }

@@ -2,11 +2,13 @@
 //! has a bad disk or a bad link.
 //!
 //! Each round starts a deployment with three copies and default timeouts. One client for each
-//! shard increments a counter through the proxy port of a healthy host.
+//! shard increments a counter through the proxy port of a healthy host. The control is Valkey with
+//! three Sentinels, behind `holdfast proxy --sentinel`.
 
 use super::hosts::{self, COUNT, Hosts, PASSWORD, Shape};
-use crate::lan::Lan;
+use crate::lan::{Host, Lan};
 use crate::options::Options;
+use crate::soak::clients::site::{self, Site};
 use crate::soak::disk::Disk;
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
@@ -56,6 +58,11 @@ const FAULTS: [(Fault, &str, u64, f64); 8] = [
 const VICTIMS: [(&str, usize, bool); 3] =
     [("primary", 1, true), ("replica", 1, false), ("cluster", 3, true)];
 
+/// The faults of the control's primary, which last for longer than `down-after-milliseconds`.
+const CONTROLS: [(Fault, &str); 2] =
+    [(Fault::FullDisk, "valkey: full disk"), (Fault::PacketLoss, "valkey: packet loss")];
+const CONTROL_DURATION: Duration = Duration::from_secs(60);
+
 /// What a round has cost.
 struct Outcome {
     /// In seconds, in the shard that has paused for longest.
@@ -92,8 +99,30 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             }
         }
     }
+    for (fault, name) in CONTROLS.into_iter().filter(|(_, name)| name.contains(&options.only)) {
+        for _ in 0..options.rounds {
+            let lan = Lan::of(&site::HOSTS)?;
+            let round = || measure_control(&lan, options, fault);
+            let Outcome { pauses, failovers, .. } =
+                lan.inside(site::CLIENT, round).context(name)?;
+            let (paused, count) = (total(&pauses), pauses.len());
+            println!("{name:<24}  {paused:>6.2}  {:>5}  {failovers:>9}  {count} in all", "none");
+        }
+    }
     ensure!(misses.is_empty(), "over the target: {}", misses.join("\n"));
     Ok(())
+}
+
+fn measure_control(lan: &Lan, options: &Options, fault: Fault) -> Result<Outcome> {
+    let site = Site::start_with_disk(lan, &options.ours)?;
+    let client = |stop: &AtomicBool| increment(site::PORT.into(), None, KEYS[0], stop);
+    let (pauses, ()) = with_load(client, || {
+        sleep(Duration::from_secs(1));
+        keep_up(lan, site::HOSTS[0], &Vec::from_iter(&site.disk), fault, CONTROL_DURATION)
+    })
+    .with_context(|| site.logs())?;
+    let failovers = (1..COUNT).filter(|replica| site.is_primary(*replica)).count();
+    Ok(Outcome { pauses, failovers, primaries: 1 })
 }
 
 fn measure(
@@ -113,10 +142,11 @@ fn measure(
     let victim = victim.context("no host has that role")?;
     let (proxy, promotions) = (hosts.proxy_address((victim + 1) % COUNT), hosts.count_promotions());
     let keys = &KEYS[..hosts.shape.shards];
-    let clients = |stop: &AtomicBool| in_parallel(keys, |key| increment(proxy, key, stop));
+    let clients =
+        |stop: &AtomicBool| in_parallel(keys, |key| increment(proxy, Some(PASSWORD), key, stop));
     let (pauses, ()) = with_load(clients, || {
         sleep(Duration::from_secs(1));
-        keep_up(lan, hosts, victim, fault, duration)
+        keep_up(lan, hosts::ALL[victim], &Vec::from_iter(hosts.disks_of(victim)), fault, duration)
     })?;
     let failovers = hosts.count_promotions() - promotions;
     repair(lan, hosts, victim, fault)?;
@@ -129,23 +159,16 @@ fn total(pauses: &[f64]) -> f64 {
     pauses.iter().sum()
 }
 
-fn keep_up(
-    lan: &Lan,
-    hosts: &Hosts<'_>,
-    victim: usize,
-    fault: Fault,
-    duration: Duration,
-) -> Result<()> {
-    let (host, end) = (hosts::ALL[victim], Instant::now() + duration);
-    let disks = Vec::from_iter(hosts.disks_of(victim));
+fn keep_up(lan: &Lan, host: Host, disks: &[&Disk], fault: Fault, duration: Duration) -> Result<()> {
+    let end = Instant::now() + duration;
     let mut _relay = None;
     match fault {
         Fault::FullDisk => disks.iter().try_for_each(|disk| disk.fill())?,
         Fault::FailedDisk => disks.iter().try_for_each(|disk| disk.remount("abort"))?,
-        Fault::StalledDisk => stall(&disks, duration)?,
+        Fault::StalledDisk => stall(disks, duration)?,
         Fault::SlowDisk => {
             while Instant::now() < end {
-                stall(&disks, Duration::from_millis(500))?;
+                stall(disks, Duration::from_millis(500))?;
             }
         }
         Fault::PacketLoss => _relay = Some(lan.degrade(host, 30, 0)?),
@@ -186,7 +209,12 @@ fn repair(lan: &Lan, hosts: &mut Hosts<'_>, victim: usize, fault: Fault) -> Resu
 }
 
 /// Increments a counter until it is stopped, and returns the pauses in seconds.
-fn increment(proxy: Address, key: &str, stop: &AtomicBool) -> Result<Vec<f64>> {
+fn increment(
+    proxy: Address,
+    password: Option<&str>,
+    key: &str,
+    stop: &AtomicBool,
+) -> Result<Vec<f64>> {
     let (mut connection, mut highest) = (None, 0);
     let (mut pauses, mut served) = (Vec::new(), Instant::now());
     let pause_since = |time: Instant| Some(time.elapsed().as_secs_f64()).filter(|gap| *gap > PAUSE);
@@ -195,7 +223,9 @@ fn increment(proxy: Address, key: &str, stop: &AtomicBool) -> Result<Vec<f64>> {
             Some(client) => client,
             None => {
                 let mut client = Connection::with_timeout(Duration::from_secs(10), proxy)?;
-                client.query(&format!("AUTH {PASSWORD}"))?;
+                if let Some(password) = password {
+                    client.query(&format!("AUTH {password}"))?;
+                }
                 connection.insert(client)
             }
         };
