@@ -32,16 +32,23 @@ fn run_from(old: &Path, options: &Options) -> Result<()> {
         "{:<18}  direction    keys    writes  lost  errors  full resyncs  longest outage",
         "deployment"
     );
-    let has_lossless = Command::new(old).args(["lossless", "--help"]).output()?.status.success();
-    let modes = [false, true].into_iter().filter(|lossless| has_lossless || !lossless);
-    for (lossless, kind) in modes.flat_map(|mode| [(mode, Kind::Cluster), (mode, Kind::Sentinel)]) {
-        let name = format!("{}{}", kind.name(), if lossless { ", lossless" } else { "" });
+    let has =
+        |name| Command::new(old).args([name, "--help"]).output().map(|run| run.status.success());
+    let mut rows = vec![(Kind::Cluster, false), (Kind::Sentinel, false)];
+    if has("lossless")? {
+        rows.extend([(Kind::Cluster, true), (Kind::Sentinel, true)]);
+    }
+    if has("scale")? {
+        rows.extend([(Kind::ReplicaSet, false), (Kind::SelfManaging, false)]);
+    }
+    for (kind, enables_lossless) in rows {
+        let name = format!("{}{}", kind.name(), if enables_lossless { ", lossless" } else { "" });
         if !name.contains(&options.only) {
             continue;
         }
         let mut deployment = Deployment::start(kind, old)?;
         dataset::populate(&deployment)?;
-        if lossless {
+        if enables_lossless {
             deployment.enable_lossless(old)?;
         }
         let before = dataset::read(&deployment)?;

@@ -1,6 +1,6 @@
 //! The data of the upgrade test: every type of the release, in small and large encodings.
 
-use super::deployment::{Deployment, Kind};
+use super::deployment::Deployment;
 use crate::soak::compare::{self, Content, check_equal};
 use anyhow::{Context, Result, ensure};
 use std::ops::Range;
@@ -36,7 +36,7 @@ fn write(deployment: &Deployment, tags: Range<u32>) -> Result<()> {
     for shard in deployment.wait_until_healthy()? {
         let mut primary = deployment.servers[shard.primary].connect()?;
         for tag in tags.clone() {
-            if deployment.kind == Kind::Sentinel {
+            if !deployment.kind.is_cluster() {
                 primary.query(&format!("SELECT {}", tag % 2))?;
             }
             // Another shard has this tag.

@@ -1,17 +1,20 @@
-//! A cluster or a Sentinel group with a password and an AOF, and the steps of a rolling restart.
+//! The servers of a topology, with a password and an AOF, and the steps of a rolling restart.
 
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use testkit::connection::field;
+use testkit::connection::{check_field, field};
 use testkit::replication::{self, Shard};
 use testkit::{
-    Program, Server, ServerOptions, eventually, holdfast, lossless, run_checked, try_wait_until,
+    Program, Server, ServerOptions, eventually, holdfast, lossless, ports, run_checked,
+    try_wait_until,
 };
 
 const PASSWORD: &str = "secret";
+/// From a client port to its `proxy-port`.
+const PROXY_OFFSET: u16 = 6;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -19,11 +22,23 @@ pub(super) enum Kind {
     Cluster,
     /// A primary, two replicas and three Sentinels.
     Sentinel,
+    /// Three servers with the `deployment-*` directives.
+    ReplicaSet,
+    /// Three primaries with a replica each, and with the `deployment-*` directives.
+    SelfManaging,
 }
 
 impl Kind {
     pub(super) fn name(self) -> &'static str {
-        if self == Kind::Cluster { "cluster" } else { "sentinel" }
+        ["cluster", "sentinel", "replica set", "self-managing"][self as usize]
+    }
+
+    pub(super) fn is_cluster(self) -> bool {
+        matches!(self, Kind::Cluster | Kind::SelfManaging)
+    }
+
+    pub(super) fn is_declared(self) -> bool {
+        matches!(self, Kind::ReplicaSet | Kind::SelfManaging)
     }
 }
 
@@ -42,13 +57,19 @@ impl Deployment {
             options.executable = Some(executable.into());
             options
         };
-        let server = |more: &str| {
+        let server_options = |more: &str| {
             let text = format!("requirepass {PASSWORD}\nmasterauth {PASSWORD}\nappendonly yes");
-            options().config(&format!("{text}\n{more}")).try_start()
+            options().config(&format!("{text}\n{more}"))
         };
+        let server = |more: &str| server_options(more).try_start();
+        let is_lossless = kind.is_declared();
         let mut deployment =
-            Deployment { kind, servers: Vec::new(), sentinels: Vec::new(), is_lossless: false };
-        if kind == Kind::Cluster {
+            Deployment { kind, servers: Vec::new(), sentinels: Vec::new(), is_lossless };
+        if kind.is_declared() {
+            for (port, directives) in declare(kind) {
+                deployment.servers.push(server_options(&directives).port(port).try_start()?);
+            }
+        } else if kind == Kind::Cluster {
             let nodes = (0..6).map(|_| server("cluster-enabled yes"));
             deployment.servers = nodes.collect::<Result<_>>()?;
             let mut create = Command::new(executable);
@@ -107,7 +128,9 @@ impl Deployment {
         let mut command = Command::new(holdfast());
         command.args(["check", "-a", PASSWORD]);
         let sentinels = self.sentinels.iter().map(address).collect::<Vec<_>>().join(",");
+        let proxy = |server: &Server| format!("127.0.0.1:{}", server.port + PROXY_OFFSET);
         match self.kind {
+            Kind::ReplicaSet | Kind::SelfManaging => command.args(self.servers.iter().map(proxy)),
             Kind::Cluster => command.args(self.servers.iter().map(address)),
             Kind::Sentinel => command.args(["--sentinel", &sentinels, "--sentinel-pass", PASSWORD]),
         };
@@ -119,7 +142,7 @@ impl Deployment {
         self.wait_for_writes()
     }
 
-    /// Restarts a replica with this executable. Returns 1 if it needed a full resync, or else 0.
+    /// Restarts a server with this executable. Returns 1 if it needed a full resync, or else 0.
     pub(super) fn replace_server(&mut self, server: usize, executable: &Path) -> Result<usize> {
         replace(&mut self.servers[server], executable)?;
         self.wait_for_writes()?;
@@ -131,6 +154,8 @@ impl Deployment {
         let shard = self.wait_until_healthy()?.into_iter().find(|shard| shard.primary == server);
         let Some(shard) = shard else { return Ok(()) };
         match self.kind {
+            // Such a primary hands over when it is stopped.
+            Kind::ReplicaSet | Kind::SelfManaging => return Ok(()),
             Kind::Cluster => self.servers[shard.replicas[0]].query("CLUSTER FAILOVER")?,
             Kind::Sentinel => self.sentinels[0].query("SENTINEL FAILOVER db")?,
         };
@@ -185,7 +210,12 @@ impl Deployment {
         if self.is_lossless {
             lossless::check_complete(&self.servers)?;
         }
-        if self.kind == Kind::Cluster {
+        for server in self.servers.iter().filter(|_| self.kind.is_declared()) {
+            let info = server.query("INFO deployment")?;
+            check_field(&info, "deployment_state", "ok")?;
+            check_field(&info, "deployment_ready", "1")?;
+        }
+        if self.kind.is_cluster() {
             ensure!(shards.len() == 3, "{} primaries", shards.len());
             for server in &self.servers {
                 let info = server.query("CLUSTER INFO")?;
@@ -211,6 +241,17 @@ impl Deployment {
         }
         Ok(shards)
     }
+}
+
+/// The port and the directives of each server of a replica set or self-managing cluster.
+fn declare(kind: Kind) -> Vec<(u16, String)> {
+    let cluster = "cluster-enabled yes\ndeployment-shards 3\ndeployment-replicas 1";
+    let (count, shape) = if kind.is_cluster() { (6, cluster) } else { (3, "") };
+    let first = ports::reserve_range(2 * PROXY_OFFSET);
+    let peers = Vec::from_iter((first..first + count).map(|port| format!("127.0.0.1:{port}")));
+    let common = format!("deployment-name shop\ndeployment-peers {}\n{shape}", peers.join(" "));
+    let server = |port: u16| (port, format!("{common}\nproxy-port {}", port + PROXY_OFFSET));
+    (first..first + count).map(server).collect()
 }
 
 /// Shuts a process down as a service manager does, and starts this executable in its place.
