@@ -54,6 +54,8 @@ listed! {
         InheritedGrant,
         /// A voter votes once in an epoch.
         OneVote,
+        /// After a vote for its own replica, it leaves other shards' elections to that successor.
+        PassedSeat,
         /// It saves a vote before it sends it.
         SavedVote,
         /// It does not vote against a primary that it has heard from, unless an operator asks.

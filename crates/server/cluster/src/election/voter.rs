@@ -47,6 +47,8 @@ pub(crate) enum Denial {
     Excluded {
         left: Span,
     },
+    /// This node has voted for its own replica, which may be voting in its place by now.
+    MayBeReplaced,
     NewerOwner {
         slot: u16,
         known: u64,
@@ -73,6 +75,7 @@ impl fmt::Display for Denial {
             Denial::Excluded { left } => {
                 write!(f, "can't vote about this master before {} milliseconds", left.as_millis())
             }
+            Denial::MayBeReplaced => f.write_str("a replica may have replaced this node"),
             Denial::NewerOwner { slot, known, asked } => {
                 write!(f, "slot {slot} epoch ({known}) > reqEpoch ({asked})")
             }
@@ -94,6 +97,14 @@ impl Voter<'_> {
         let primary = candidate.ok_or(Denial::NotAReplica)?.primary();
         let key = primary.and_then(|id| self.members.key(id)).ok_or(Denial::UnknownPrimary)?;
         self.check_primary(self.members.known(key), header)?;
+        let me = self.members.my_key();
+        let own_election = self.grantor.votes().against(me);
+        if key != me
+            && own_election.is_some_and(|vote| self.now < vote.cast_at + VOTE_EXCLUSION)
+            && self.rules.applies(Rule::PassedSeat)
+        {
+            return Err(Denial::MayBeReplaced);
+        }
         let rival = self.grantor.votes().against(key).filter(|vote| vote.candidate != from);
         match rival.map(|vote| (vote.cast_at + VOTE_EXCLUSION).since(self.now)) {
             Some(left) if left > Span(0) => Err(Denial::Excluded { left }),

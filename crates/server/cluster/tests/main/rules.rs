@@ -43,6 +43,7 @@ fn case(rule: Rule) -> (fn(), &'static str) {
         Rule::OneProcess => (a_clone_of_a_primary_starts, TWO_WRITERS),
         Rule::ReplacedEmpty => (an_empty_primary_misses_its_successor, "both import keys"),
         Rule::OneVote => (two_shards_fail_over_at_once, "two winners in one epoch"),
+        Rule::PassedSeat => (a_primary_and_its_successor_vote, "two winners in one epoch"),
         Rule::SavedVote => (single_faults::no_vote_is_given_twice_in_an_epoch, "is not saved"),
         Rule::SilentPrimary => (only_the_replicas_see_an_exit, "a working primary was replaced"),
         Rule::VoteMajority => (a_minority_forces_a_failover, "a working primary was replaced"),
@@ -221,6 +222,22 @@ fn two_shards_fail_over_at_once() {
     };
     rig.wait("two failovers", BOUND, |rig| !rig.is_replica(3) && !rig.is_replica(4));
     assert_ne!(epoch(&rig, 3), epoch(&rig, 4), "two winners in one epoch");
+}
+
+/// Server 5 replaces server 2, which does not learn of that. Each then has one of two candidates
+/// on its side of a partition.
+fn a_primary_and_its_successor_vote() {
+    let mut rig = Rig::running(1).with_two_replicas();
+    rig.command(5, &["FAILOVER", "FORCE"]);
+    rig.wait("a failover", BOUND, |rig| !rig.is_replica(5));
+    rig.cut(&[0, 2, 3]);
+    rig.run(Span::millis(50));
+    for replica in [3, 4] {
+        rig.command(replica, &["FAILOVER", "FORCE"]);
+    }
+    rig.run(Span::millis(200));
+    assert!(!rig.is_replica(4), "the successor does not vote");
+    assert!(rig.is_replica(3), "two winners in one epoch");
 }
 
 /// Server 5 starts from the files of server 0.
