@@ -29,7 +29,7 @@ pub(super) struct SlotNote {
 pub(crate) struct ReplicationContext<'n> {
     pub(crate) stream: &'n mut ReplicationStream,
     pub(crate) replica_links: &'n mut ReplicaLinks,
-    /// This node is a replica and must not add to the replication stream.
+    /// This node is a replica or has not been elected, and must not add to the replication stream.
     pub(crate) replica: bool,
     /// A pause is on, during which the replication offset must not move.
     pub(crate) paused: bool,

@@ -180,7 +180,7 @@ impl Node {
 
     /// Sends REPLCONF GETACK to all replicas.
     pub(crate) fn request_acks(&mut self) {
-        if !self.pause.is_on() && self.role.is_primary() {
+        if !self.pause.is_on() && self.role.is_primary() && !self.lossless.awaits_first_term() {
             self.stream.append_raw(replication::GETACK);
         }
     }

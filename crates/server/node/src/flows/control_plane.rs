@@ -378,7 +378,7 @@ impl Node {
         let to = ReplicationContext {
             stream: &mut self.stream,
             replica_links: &mut self.replica_links,
-            replica: self.role.is_replicating(),
+            replica: self.role.is_replicating() || self.lossless.awaits_first_term(),
             paused: self.pause.is_on(),
             node_timeout: Span::millis(self.config.cluster.node_timeout),
             in_sync_set,

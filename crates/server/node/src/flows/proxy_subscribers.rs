@@ -16,7 +16,10 @@ const MAX_MISSED_LEN: usize = 8 << 20;
 impl Node {
     #[inline]
     fn may_lead_message_history(&self) -> bool {
-        self.held.is_on() && self.role.is_primary() && self.hides_failovers()
+        self.held.is_on()
+            && self.role.is_primary()
+            && self.hides_failovers()
+            && !self.lossless.awaits_first_term()
     }
 
     #[inline]

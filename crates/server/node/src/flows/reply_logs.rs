@@ -24,8 +24,7 @@ impl Node {
     #[inline]
     pub(crate) fn replicate_replies(&mut self) {
         if self.role.is_primary()
-            // Before its election, a higher offset would make a restored copy look current.
-            && self.lossless.tenure().is_some()
+            && !self.lossless.awaits_first_term()
             && !self.pause.stops_stream()
             && self.reply_table.share_after_join(self.replica_links.replicas().joins())
         {

@@ -137,9 +137,7 @@ impl LosslessMode {
     ) {
         let record = self.protocol.tenure().map(|tenure| tenure.record());
         if record.is_none() && self.protocol.record().is_some() {
-            // The rule *no offset before the election*. Copies are compared by term and offset, so
-            // further bytes under the loaded term would hide that an old snapshot lacks writes.
-            let has_old_term = self.followers.announced.is_none() && stream.term().is_some();
+            let has_old_term = self.awaits_first_term() && stream.term().is_some();
             let has_grown = stream.restored_position().is_some_and(|(_, at)| at != stream.end());
             debug_assert!(!(has_old_term && has_grown), "the offset has grown before the election");
             return;
@@ -158,6 +156,16 @@ impl LosslessMode {
             *announced_at = now;
         }
         *audience = online;
+    }
+
+    /// Whether this server is in a shard, and has not been its primary since it started.
+    ///
+    /// The rule *no offset before the election*: until then, the server adds nothing to the
+    /// replication stream. Copies are compared by term and offset, so further bytes under the
+    /// loaded term would hide that an old snapshot lacks writes.
+    #[inline]
+    pub(crate) fn awaits_first_term(&self) -> bool {
+        self.followers.announced.is_none() && self.is_enrolled() && self.tenure().is_none()
     }
 
     /// On a sick primary, asks the replicas to replace it.

@@ -217,6 +217,12 @@ fn a_restored_primary_waits_for_its_late_replica_even_after_a_clean_restart() {
     d.world.copy_disk(d.hosts[5], d.hosts[0]);
     d.restart(0);
     d.wait(0, "lossless_witnesses_reachable", "3");
+    let offset = d.info(0, "master_repl_offset");
+    for line in ["PUBLISH news 1", "WAIT 1 10", "WAITAOF 1 1 10", "SCRIPT LOAD return", "FLUSHALL"]
+    {
+        let reply = d.ask(0, line);
+        assert_eq!(d.info(0, "master_repl_offset"), offset, "after {line}: {reply}");
+    }
     d.shut_down(0, "SHUTDOWN");
     d.restart(0);
     d.world.run_for(Span::secs(50));
