@@ -1,6 +1,6 @@
 //! Hosts that keep running with a bad disk or a bad link, and what clients may notice of that.
 
-use super::checks::{check_ready, describe};
+use super::checks::{check_declared, check_ready, describe};
 use super::pods::Site;
 use crate::deployment::Outcome;
 use crate::partitions::separate;
@@ -145,6 +145,9 @@ impl Site {
             |site: &Site| describe(&site.sets[0], &site.world).contains("come or gone");
         let end = self.world.time() + LONGEST_POSTPONEMENT.0;
         self.run(SAMPLE)?;
+        // The manager names a postponed step only after all replicas are in sync again.
+        let is_declared = |site: &Site| check_declared(&site.sets[0], &site.world);
+        self.wait(|site| if is_postponing(site) { Ok(()) } else { is_declared(site) })?;
         while is_postponing(self) && self.world.time() < end {
             self.run(SAMPLE)?;
         }
