@@ -16,7 +16,7 @@ spec:
       initContainers:
         - name: proxy
           restartPolicy: Always
-          image: &image holdfast:0.3.0
+          image: &image holdfast:0.4.0
           args: [proxy, --deployment, "shop-holdfast-servers:6379", --metrics-port, "9121", --metrics-bind, $(POD_IP)]
           env:
             - name: POD_IP
