@@ -4,6 +4,7 @@
 mod announcement;
 mod attempt;
 pub(crate) mod history;
+mod pollers;
 
 pub use announcement::{Announcement, State, Status};
 
@@ -59,6 +60,8 @@ pub struct Manager {
     peers: Peers,
     vote: Vote,
     history: History,
+    /// The servers that have polled this one.
+    pub pollers: pollers::Pollers,
     /// The ID of a deployment that this server founds.
     new_id: DeploymentId,
     /// The last announcement of another server, and when it arrived.
@@ -107,6 +110,7 @@ impl Manager {
             logged_problem: None,
             is_leaving: false,
             absent: None,
+            pollers: pollers::Pollers::default(),
             trusted_until: None,
             urgent_since: None,
             changed_at: Instant(0),
@@ -175,6 +179,9 @@ impl Manager {
         let sender = &announcement.report;
         if sender.run == own.run || !own.shares_deployment(sender) || own.is_superseded {
             return false;
+        }
+        if !own.shape.is_cluster {
+            self.pollers.record(&sender.node, now);
         }
         if announcement.ready == own.run {
             self.is_confirmed = true;
@@ -491,11 +498,13 @@ impl Manager {
                     peer.clock.saturating_add(until.since(polled.received).as_millis())
                 });
                 words.extend(Announcement::words(own, &self.status, ready, self.is_leaving, until));
+                return words;
             } else if situation.wants_pop_hold {
                 words.push(wire::proxied::HOLD_POPS.into());
             } else if let Some(reliance) = Reliance::of(own) {
                 words.extend(reliance.words());
             }
+            words.extend(pollers::Pollers::option(own));
             words
         };
         if let Some(result) = self.peers.advance(period, request, now, out) {

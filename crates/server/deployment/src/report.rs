@@ -177,6 +177,8 @@ report! {
     overrides_users: bool,
     /// It polls a member whose release has no settings.
     has_older_peers: bool,
+    /// In a replica set, the node IDs of the servers that have lately polled it.
+    pollers: Vec<String>,
     /// How it authenticates to the others. The last is used only where the others do not suffice.
     logins: Vec<Login>,
     /// The same after its next restart.

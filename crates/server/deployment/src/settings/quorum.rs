@@ -58,7 +58,11 @@ impl<'q> Quorum<'q> {
     pub fn has_silent_member(&self) -> bool {
         let answers =
             |witness: &WitnessRef| self.members().any(|member| member.witness == Some(witness.id));
-        self.silent != Some(0) || !self.shards().all(|witnesses| witnesses.iter().all(answers))
+        let mut pollers = self.members().flat_map(|member| &member.pollers);
+        let has_unlisted = pollers.any(|node| !self.answering.contains_key(node.as_str()));
+        has_unlisted
+            || self.silent != Some(0)
+            || !self.shards().all(|witnesses| witnesses.iter().all(answers))
     }
 
     /// The witnesses of each shard, according to its member with the latest record.

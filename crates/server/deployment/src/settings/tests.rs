@@ -125,6 +125,16 @@ fn a_silent_server_has_stopped_trusting_its_users_when_a_revocation_is_confirmed
 }
 
 #[test]
+fn a_running_server_that_is_no_longer_a_peer_counts_as_silent() {
+    let servers = Servers::default();
+    let mut reports = [0, 1, 2].map(|number| servers.report(number));
+    for (poller, is_silent) in [("2", false), ("3", true)] {
+        reports[1].pollers = vec![poller.into()];
+        assert_eq!(servers.quorum(&reports).has_silent_member(), is_silent);
+    }
+}
+
+#[test]
 fn two_changes_that_cannot_be_saved_do_not_overtake_each_other_without_a_pause() {
     let mut servers = Servers { has_full_disks: true, ..Servers::default() };
     let mut proposals =

@@ -24,7 +24,7 @@ const NOT_SPARE: &str = "ERR This server is not a spare";
 type Outcome = Result<(), &'static str>;
 
 impl Node {
-    /// `DEPLOYMENT REPORT [HOLD-POPS | STOPPING shard term | announcement ...]`.
+    /// `DEPLOYMENT REPORT [HOLD-POPS | STOPPING shard term | announcement ...] [FROM node]`.
     pub(super) fn deployment_report(
         &mut self,
         words: &[&[u8]],
@@ -36,6 +36,7 @@ impl Node {
             return reply.error(UNDECLARED);
         }
         session.modes.is_observer = true;
+        let words = self.manager.pollers.take_option(words, cx.now.mono);
         if words == [HOLD_POPS.as_bytes()] {
             self.hold_pops(cx.now.mono, cx.out);
         }

@@ -68,6 +68,7 @@ impl Node {
             has_records: self.witness.has_replicated_shard(),
             balanced_for: membership.map_or(0, |membership| membership.balanced_for),
             has_older_peers: self.has_older_peers(),
+            pollers: self.manager.pollers.recent(now.mono),
             ..Report::default()
         };
         self.shared.describe(config, &mut report);
