@@ -627,9 +627,11 @@ impl ReplicationStream {
 
     /// Reverts to the loaded replication ID, which the new primary knows, if nothing was written
     /// since loading. `alone`: no replica uses the new ID.
-    pub(crate) fn revert_to_restored_id(&mut self, alone: bool) {
+    /// `is_starting`: the startup has yet to check the loaded position against the restart record.
+    pub(crate) fn revert_to_restored_id(&mut self, alone: bool, is_starting: bool) {
         let unchanged = self.identity.previous.filter(|(_, upto)| *upto == self.end());
-        if let Some(id) = self.restored.take()
+        let restored = if is_starting { self.restored } else { self.restored.take() };
+        if let Some(id) = restored
             && alone
             && unchanged.is_some_and(|(previous, _)| previous == id)
         {
@@ -776,11 +778,21 @@ mod tests {
             stream
         };
         let mut stream = restored();
-        stream.revert_to_restored_id(true);
+        stream.revert_to_restored_id(true, false);
         assert_eq!(stream.identity().id, id('s'));
         let mut stream = restored();
         stream.write(&change(0, &[b"SET", b"a", b"1"], ALONE, b""));
-        stream.revert_to_restored_id(true);
+        stream.revert_to_restored_id(true, false);
         assert_eq!(stream.identity().id, id('n'));
+    }
+
+    #[test]
+    fn the_loaded_position_outlasts_a_change_of_primary_during_the_startup() {
+        for new in [None, Some(id('n'))] {
+            let mut stream = ReplicationStream::new(id('a'));
+            stream.restore(id('s'), new, 50, 0, 1 << 20);
+            stream.revert_to_restored_id(true, true);
+            assert_eq!(stream.restored_position(), Some((id('s'), 50)));
+        }
     }
 }

@@ -97,7 +97,8 @@ impl Node {
             self.blocking.unblock_all((&mut self.sessions, &mut self.statistics), out);
         }
         self.pause.demote();
-        self.stream.revert_to_restored_id(!self.replica_links.has_readers());
+        self.stream
+            .revert_to_restored_id(!self.replica_links.has_readers(), self.recovery.is_loading());
         self.ensure_backlog();
         self.data.effects.record(false);
         out.act(Action::LogAs { role: 'S' });
