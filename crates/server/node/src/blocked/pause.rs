@@ -100,6 +100,11 @@ impl Pause {
         self.is_on() && !self.is_for_script()
     }
 
+    /// Whether the only reason for the pause is that a promoted node lacks its write lease.
+    pub(crate) fn is_for_lease(&self) -> bool {
+        self.held == hold::LEASE && self.until.is_none()
+    }
+
     /// Whether a request must wait. `writes` is whether it may write.
     pub(crate) fn delays(&self, writes: bool) -> bool {
         self.is_on() && (writes || self.all || self.held & hold::SCRIPT != 0)

@@ -25,7 +25,7 @@ impl Node {
     pub(crate) fn replicate_replies(&mut self) {
         if self.role.is_primary()
             && !self.lossless.awaits_first_term()
-            && !self.pause.stops_stream()
+            && (!self.pause.stops_stream() || self.pause.is_for_lease())
             && self.reply_table.share_after_join(self.replica_links.replicas().joins())
         {
             self.stream.begin_group();

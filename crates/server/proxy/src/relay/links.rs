@@ -13,6 +13,7 @@ use core::net::IpAddr;
 use link::LinkState;
 use machine::{Address, ConnId, Instant, NetError, Out, Span, Status, Token};
 use recovery::Recovery;
+pub(crate) use recovery::Refusal;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use link::{Link, LostRequest, Skipped, SubscriptionReply};
@@ -55,6 +56,8 @@ pub(crate) struct Links {
     /// Connections with requests to send at the end of the event-loop iteration.
     unsent: Vec<LinkId>,
     count: u64,
+    /// The nodes for the next [`Links::probe_blocked`].
+    unprobed: BTreeSet<u32>,
     /// The totals of the connections that have been removed, by server.
     closed: BTreeMap<u32, ServerStats>,
     /// Whether new connections use TLS.
@@ -461,9 +464,19 @@ impl Links {
         self.closed.entry(server).or_default().server_err += 1;
     }
 
+    /// Tests the blocked connections to each node that has lately lost an established connection.
+    /// If its host has restarted, only a packet to that host reveals that they have ended.
+    pub(crate) fn probe_blocked(&mut self, out: &mut Out) {
+        let servers = std::mem::take(&mut self.unprobed);
+        for (_, link) in self.iter().filter(|(_, link)| servers.contains(&link.server)) {
+            link.probe_if_blocked(out);
+        }
+    }
+
     /// Makes the next connections to a cluster node wait for an answer before they send requests.
     pub(crate) fn suspect(&mut self, server: u32) {
         self.suspect.insert(server);
+        self.unprobed.insert(server);
     }
 
     /// Makes the servers answer all blocked requests, before an exit.
@@ -556,12 +569,17 @@ impl Links {
         true
     }
 
-    /// A node has not given the replies. `is_final`: it never will.
-    pub(crate) fn end_attempt(&mut self, id: LinkId, is_final: bool, now: Instant, out: &mut Out) {
+    /// A node has not given the replies.
+    pub(crate) fn end_attempt(
+        &mut self,
+        id: LinkId,
+        refusal: Refusal,
+        now: Instant,
+        out: &mut Out,
+    ) {
         self.disconnect(id, out);
-        let in_vain = self.server(id).filter(|_| is_final);
-        if let Some(recovery) = self.recovering.get_mut(&id) {
-            recovery.on_failure(in_vain, now);
+        if let Some((server, recovery)) = self.server(id).zip(self.recovering.get_mut(&id)) {
+            recovery.on_failure(server, refusal, now);
         }
     }
 

@@ -3,7 +3,7 @@
 use super::Relay;
 use super::redirect::OUTCOME_UNKNOWN;
 use crate::relay::backends::{Silence, Verdict};
-use crate::relay::links::{Link, LinkId, LostRequest};
+use crate::relay::links::{Link, LinkId, LostRequest, Refusal};
 use crate::relay::login::LoginId;
 use crate::relay::request::{PendingRequest, Recipient, RequestId};
 use crate::relay::retries::{Cause, Retry};
@@ -36,7 +36,7 @@ impl Relay {
     /// Handles a failed or closed server connection.
     pub(super) fn lost(&mut self, id: LinkId, why: Option<NetError>, now: Now, out: &mut Out) {
         if self.links.is_recovering(id) {
-            self.links.end_attempt(id, false, now.mono, out);
+            self.links.end_attempt(id, Refusal::Transient, now.mono, out);
         } else if !self.links.begin_recovery(id, why, now.mono, out) {
             return self.end_link(id, Outcome::Unknown(why), now, out);
         }
@@ -155,6 +155,7 @@ impl Relay {
         }
         self.check_subscribers(now, out);
         self.close_outdated_links(out);
+        self.links.probe_blocked(out);
         let waiting = self.links.iter().filter_map(|(id, link)| {
             let wait = now.mono.since(link.silent_since()?);
             let &PendingRequest { blocks, prefers_replica, .. } = link.pending().front()?;

@@ -4,7 +4,7 @@ use super::Relay;
 use super::failures::Outcome;
 use super::redirect::OUTCOME_UNKNOWN;
 use super::replies::is_handshake_error;
-use crate::relay::links::{Link, LinkId};
+use crate::relay::links::{Link, LinkId, Refusal};
 use crate::relay::request::{ClientId, PendingRequest, Recipient};
 use crate::resumption::bulk_content;
 use machine::{ConnId, Now, Out};
@@ -61,10 +61,15 @@ impl Relay {
         let has_no_slots = self.backends[front].is_primary(server) == Some(false);
         let is_replica =
             self.backends[front].deployment().is_some_and(|own| own.is_replica(server));
-        let is_final = error[1..].starts_with(UNKNOWN_OUTCOME.as_bytes())
-            || has_no_slots && (is_replica || error.starts_with(b"-ERR "));
+        let refusal = if error[1..].starts_with(UNKNOWN_OUTCOME.as_bytes()) {
+            Refusal::NoLog
+        } else if has_no_slots && (is_replica || error.starts_with(b"-ERR ")) {
+            Refusal::NotPrimary
+        } else {
+            Refusal::Transient
+        };
         self.backends[front].refresh_soon(now.mono);
-        self.links.end_attempt(id, is_final, now.mono, out);
+        self.links.end_attempt(id, refusal, now.mono, out);
     }
 
     /// Answers the requests that have run with their logged replies, and retries the others.

@@ -255,6 +255,16 @@ impl Link {
         }
     }
 
+    /// Sends a notice that changes nothing, if a request blocks and the node accepts notices.
+    pub(super) fn probe_if_blocked(&self, out: &mut Out) {
+        if let LinkState::Ready(conn) = self.state
+            && self.pending.front().is_some_and(|request| request.blocks)
+            && !self.is_half_closing
+        {
+            self.log.repeat_acknowledgement(conn, out);
+        }
+    }
+
     /// Records that data has arrived, and sends the requests that were held.
     #[inline]
     pub(crate) fn on_received(&mut self, now: Instant, out: &mut Out) {
