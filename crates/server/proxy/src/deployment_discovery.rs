@@ -6,6 +6,7 @@
 
 mod peers;
 
+use crate::forwarder::CredentialsRejected;
 use connector::{
     ClientsMoved, Credentials, DRAIN_TIME, MoveClients, ReplicaSetRoute, Route, RouteTls, Target,
 };
@@ -60,6 +61,7 @@ struct Following {
     /// `Some(None)`: the forwarder has been told to wait for a primary.
     primary: Option<Option<Target>>,
     shares_scripts: Option<bool>,
+    is_rejected: bool,
     is_stopping: bool,
 }
 
@@ -90,6 +92,7 @@ impl DeploymentDiscovery {
             id,
             primary,
             shares_scripts,
+            is_rejected: false,
             is_stopping: false,
         };
         DeploymentDiscovery::new(config, Task::Follow(Box::new(following)))
@@ -192,6 +195,10 @@ impl Following {
     }
 
     fn advance(&mut self, peers: &mut Peers, config: &DeploymentConfig, out: &mut Out) {
+        let is_rejected = peers.reject_credentials();
+        if std::mem::replace(&mut self.is_rejected, is_rejected) != is_rejected {
+            out.send_message(self.forwarder, Box::new(CredentialsRejected(is_rejected)));
+        }
         let is_current = |server: &Target| self.primary.iter().flatten().any(|own| own == server);
         let is_vacant =
             peers.answers().any(|(server, reply)| self.is_member(reply) || is_current(server));

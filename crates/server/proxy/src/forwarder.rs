@@ -54,6 +54,10 @@ pub struct Setup {
 /// popped element.
 pub struct CloseClients;
 
+/// Whether the sender of the routes cannot authenticate to any server, so that its last route may
+/// be outdated.
+pub(crate) struct CredentialsRejected(pub(crate) bool);
+
 /// How long an exit waits for those replies.
 pub const CLOSE_TIMEOUT: Span = Span::millis(200);
 
@@ -86,6 +90,8 @@ pub struct Forwarder {
     moves_clients: bool,
     /// The sender of the routes.
     owner: Address,
+    /// See [`CredentialsRejected`].
+    is_owner_rejected: bool,
     /// Present if the routes lead to a replica set.
     replica_set: Option<ReplicaSetRoute>,
     readers: Readers,
@@ -173,6 +179,7 @@ impl Forwarder {
             max_clients: setup.clients,
             moves_clients: setup.moves_clients,
             owner: Address(0),
+            is_owner_rejected: false,
             replica_set: None,
             readers: Readers::default(),
             holds: BTreeMap::new(),
@@ -489,6 +496,8 @@ impl Machine for Forwarder {
                     self.holds.insert(name.clone(), mono + HOLD_TIME);
                 } else if let Some(route) = message.downcast_ref::<ReplicaSetRoute>() {
                     self.replica_set = Some(route.clone());
+                } else if let Some(CredentialsRejected(is_rejected)) = message.downcast_ref() {
+                    self.is_owner_rejected = *is_rejected;
                 } else if message.is::<CloseClients>() {
                     self.begin_drain(mono, out);
                 } else if message.is::<KeepClients>() {
@@ -515,6 +524,8 @@ impl Machine for Forwarder {
         let not_ready = is_closed.then_some("no primary known, or port in use");
         let is_stopping = self.drain_end.is_some() || self.maintenance.is_some();
         let not_ready = not_ready.or(is_stopping.then_some("shutting down"));
+        let not_ready =
+            not_ready.or(self.is_owner_rejected.then_some("the servers reject the password"));
         let mut status = Status { not_ready, ..Status::default() };
         status.field("proxy_clients", self.pairs.count() + self.waiting.len() + self.closing.len());
         status.field("proxy_waiting_clients", self.waiting.len());

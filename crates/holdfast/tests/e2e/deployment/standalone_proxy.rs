@@ -99,6 +99,19 @@ fn it_waits_for_servers_that_start_later_and_stops_at_a_signal_meanwhile() {
 }
 
 #[test]
+fn it_is_not_ready_while_the_servers_reject_its_password() {
+    let set = start("", false);
+    let proxy = Proxy::start(as_application(), &peers(set.first, 4));
+    proxy.wait_until_ready();
+    expect(set.proxy(0), "ACL SETUSER app resetpass >other", "OK");
+    set.servers.iter().for_each(|server| expect(server.port, "CLIENT KILL USER app", ""));
+    proxy.expect_page("/readyz", "the servers reject the password");
+    proxy.dir.wait_for_log("Restart this proxy with a current password");
+    expect(set.proxy(0), "ACL SETUSER app >pw", "OK");
+    proxy.wait_until_ready();
+}
+
+#[test]
 fn it_explains_a_missing_password_a_mixed_list_and_a_used_port() {
     let set = Deployment::start(3, "");
     let without_password = Proxy::start(holdfast_command(&["proxy"]), &peers(set.first, 3));

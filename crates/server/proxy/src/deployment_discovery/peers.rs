@@ -67,6 +67,17 @@ impl Peers {
             && self.servers.iter().all(|server| server.poller.outcome.is_some())
     }
 
+    /// Whether no server has answered, and at least one has refused the credentials.
+    pub(super) fn reject_credentials(&self) -> bool {
+        let rejects = |server: &Server| match &server.poller.outcome {
+            Some(Ok(Value::Error(text))) => {
+                text.starts_with(b"WRONGPASS") || text.starts_with(b"NOAUTH")
+            }
+            _ => false,
+        };
+        self.answers().next().is_none() && self.servers.iter().any(rejects)
+    }
+
     pub(super) fn answers(&self) -> impl Iterator<Item = (&Target, &RouteReply)> {
         self.servers
             .iter()
@@ -182,6 +193,8 @@ impl Server {
 fn explain(error: &str) -> String {
     if error.starts_with("NOAUTH") {
         "requires a password. Set REDISCLI_AUTH, or use --pass and --user".into()
+    } else if error.starts_with("WRONGPASS") {
+        format!("answers: {error} Restart this proxy with a current password in REDISCLI_AUTH")
     } else if error.starts_with("ERR unknown") || error.contains("in no deployment") {
         "is in no deployment, or runs release 0.3. Use --cluster or --sentinel for it".into()
     } else {
