@@ -126,10 +126,9 @@ fn check_health(seen: &Observation<'_>, layout: &Layout<'_>) -> Planned {
 /// Holds back a step that is not urgent while servers come and go.
 fn when_calm(seen: &Observation<'_>, planned: Planned) -> Planned {
     match planned {
-        Err(Next::Step(step)) if !seen.is_calm => Err(Next::Wait(format!(
-            "Waiting until no server has come or gone lately: {}",
-            step.text
-        ))),
+        Err(Next::Step(step)) if !seen.is_calm => {
+            Err(Next::Wait(format!("Waiting until the membership is stable: {}", step.text)))
+        }
         planned => planned,
     }
 }

@@ -126,8 +126,7 @@ impl Ports {
         (!self.warned.remove(&name)).then(|| {
             format!(
                 "Failed listening on port {port} (tcp): {why}. Clients are not forwarded to the \
-                 primary of '{name}'. Free the port, or choose another one with SENTINEL SET \
-                 {name} proxy-port"
+                 primary of '{name}'. Free the port, or configure another one as the proxy port"
             )
         })
     }

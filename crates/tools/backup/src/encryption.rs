@@ -90,6 +90,8 @@ fn parse_recipient(text: &str) -> std::result::Result<Recipient, &'static str> {
         Ok((label(&key), Box::new(key)))
     } else if text.to_ascii_uppercase().contains(SECRET_PREFIX) {
         Err("this is a secret key. Give the public key, which 'age-keygen -y FILE' prints")
+    } else if text.trim().starts_with("age1") {
+        Err("this public key is incomplete or mistyped. Copy it again from 'age-keygen -y FILE'")
     } else {
         Err("expected a public key from age-keygen, which begins with age1")
     }

@@ -218,7 +218,8 @@ impl Settings {
             return Ok(Vec::new());
         }
         let users = list(server, &["ACL", "USERS"])?;
-        users.ok_or_else(|| Error::Server(server.error_text("it does not accept ACL USERS")))
+        let why = "it does not accept ACL USERS. Restore the users as an administrator";
+        users.ok_or_else(|| Error::Server(server.error_text(why)))
     }
 
     /// Sends the commands, and goes on after one that is rejected.

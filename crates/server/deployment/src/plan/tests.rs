@@ -187,7 +187,7 @@ fn a_copy_is_removed_only_when_all_agree_and_the_rest_is_healthy_and_calm() {
         .clone()
         .with(2, |report| report.is_paused = true)
         .expect("problem: h2:1 has deployment-paused");
-    World { is_calm: false, ..fewer }.expect("wait: Waiting until no server has come or gone");
+    World { is_calm: false, ..fewer }.expect("wait: Waiting until the membership is stable");
 }
 
 #[test]

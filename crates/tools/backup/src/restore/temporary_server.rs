@@ -83,8 +83,8 @@ impl TemporaryServer {
         }
         let log = std::fs::read_to_string(self.dir.path().join(LOG_FILE)).unwrap_or_default();
         Error::Server(format!(
-            "the temporary server has ended. It needs enough memory for all data. Its log ends \
-             with: {}",
+            "the temporary server has ended. Its log ends with: {}\nIf that names no cause, check \
+             that this host has enough memory for all data",
             log.lines().next_back().unwrap_or_default()
         ))
     }

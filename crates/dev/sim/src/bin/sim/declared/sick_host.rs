@@ -142,7 +142,7 @@ impl Site {
     /// The manager postpones optional steps for minutes after a server has often been absent.
     pub(super) fn await_postponed_steps(&mut self) -> Outcome<()> {
         let is_postponing =
-            |site: &Site| describe(&site.sets[0], &site.world).contains("come or gone");
+            |site: &Site| describe(&site.sets[0], &site.world).contains("membership is stable");
         let end = self.world.time() + LONGEST_POSTPONEMENT.0;
         self.run(SAMPLE)?;
         // The manager names a postponed step only after all replicas are in sync again.
