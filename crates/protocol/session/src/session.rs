@@ -338,6 +338,8 @@ pub struct Modes {
     pub follows_witnesses: bool,
     /// It has asked for the state of the deployment, so it does not depend on this server's role.
     pub is_observer: bool,
+    /// It has authenticated as the user that the servers of a deployment use for each other.
+    pub is_own_user: bool,
     /// It comes through a proxy port, so it addresses the whole deployment.
     pub is_proxied: bool,
     /// A proxy sends it reads, which a replica may answer only while it is in sync.

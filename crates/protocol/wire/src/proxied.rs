@@ -35,6 +35,11 @@ pub const UNVERIFIED_USERS: &str = "LOADING This server cannot verify that its u
     because it does not reach a majority of its deployment. Authenticate as the user that the \
     servers use for each other, or have that user send DEPLOYMENT SETTINGS TRUST";
 
+/// The same error if the password of the servers' own user may have changed too.
+pub const REJECTED_BY_PEERS: &str = "LOADING This server cannot verify that its users are current, \
+    because a peer rejects its credentials. INFO deployment names that peer. Correct masterauth, \
+    or stop this server if it has been removed from its deployment";
+
 /// Part of the error for a CONFIG SET that a proxy port cannot apply to the whole deployment.
 pub const LOCAL_DIRECTIVE: &str = "this directive applies to one server";
 

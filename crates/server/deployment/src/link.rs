@@ -38,6 +38,8 @@ pub(crate) struct Link {
     request: Option<Request>,
     /// The index of the credentials to use.
     credentials: usize,
+    /// How many polls in a row have failed because of their credentials.
+    rejections: usize,
     /// The reply to AUTH, if that was an error. The server may need no password.
     auth_error: Option<String>,
     /// This host's address on the last connection.
@@ -64,6 +66,11 @@ struct Request {
 impl Link {
     pub(crate) fn is_idle(&self) -> bool {
         self.request.is_none()
+    }
+
+    /// Whether the peer has rejected each of these credentials in the latest polls.
+    pub(crate) fn rejects_all(&self, options: &LinkOptions) -> bool {
+        self.rejections >= options.credentials.len().max(1)
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
@@ -139,7 +146,7 @@ impl Link {
         if let Some(conn) = self.conn() {
             out.close(conn);
         }
-        self.state = State::Closed;
+        (self.state, self.rejections) = (State::Closed, 0);
         match self.request.take() {
             Some(Request { purpose: Purpose::Order, .. }) => Outcome::Order(Err(why)),
             _ => Outcome::Report(Err(why)),
@@ -212,15 +219,19 @@ impl Link {
             Some(Purpose::Report) | None => {}
         }
         let text = reply.as_bytes().and_then(|bytes| str::from_utf8(bytes).ok());
+        let rejections = std::mem::take(&mut self.rejections);
         let why = match (text.and_then(Report::parse), error) {
             (Some(report), _) => return Outcome::Report(Ok(Box::new(report))),
             (None, Some(error)) if error.starts_with("NOAUTH") || error.starts_with("NOPERM") => {
                 self.credentials += 1;
                 let cause = self.auth_error.take().unwrap_or(error);
-                format!(
+                let why = format!(
                     "rejects this server's credentials ({cause}). Use the same requirepass on all \
                      servers, or set masteruser and masterauth"
-                )
+                );
+                let outcome = self.fail(why, out);
+                self.rejections = rejections + 1;
+                return outcome;
             }
             (None, Some(error)) if error.starts_with("ERR unknown command") => {
                 "is not this version of Holdfast, or is a Sentinel".into()

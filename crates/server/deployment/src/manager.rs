@@ -180,9 +180,7 @@ impl Manager {
         if sender.run == own.run || !own.shares_deployment(sender) || own.is_superseded {
             return false;
         }
-        if !own.shape.is_cluster {
-            self.pollers.record(&sender.node, now);
-        }
+        self.pollers.record(&sender.node, now);
         if announcement.ready == own.run {
             self.is_confirmed = true;
         }
@@ -255,6 +253,11 @@ impl Manager {
     /// Whether it has been so at any time.
     pub fn has_been_verified(&self) -> bool {
         self.trusted_until.is_some()
+    }
+
+    /// Whether a peer rejects all credentials of this server, which may thus have been revoked.
+    pub fn is_rejected(&self) -> bool {
+        self.peers.reject_credentials()
     }
 
     /// The members, for decisions about the settings.

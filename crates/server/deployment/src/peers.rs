@@ -113,6 +113,11 @@ impl Peers {
         self.peers.iter()
     }
 
+    /// Whether a peer rejects all credentials of this server.
+    pub(crate) fn reject_credentials(&self) -> bool {
+        self.peers.values().any(|peer| peer.link.rejects_all(&self.options))
+    }
+
     /// This host's address on the connections, preferably not a loopback address.
     pub(crate) fn local_ip(&self) -> Option<IpAddr> {
         self.local_ip

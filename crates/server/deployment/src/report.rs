@@ -177,8 +177,12 @@ report! {
     overrides_users: bool,
     /// It polls a member whose release has no settings.
     has_older_peers: bool,
-    /// In a replica set, the node IDs of the servers that have lately polled it.
+    /// The node IDs of the servers that have lately polled it, except those in its CLUSTER NODES.
     pollers: Vec<String>,
+    /// The number of nodes in its CLUSTER NODES.
+    known_nodes: u16,
+    /// A replica has stopped acknowledging, but its authenticated connection may still recover.
+    has_silent_replica: bool,
     /// How it authenticates to the others. The last is used only where the others do not suffice.
     logins: Vec<Login>,
     /// The same after its next restart.

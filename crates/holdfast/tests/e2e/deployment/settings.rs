@@ -3,6 +3,7 @@
 use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect, peers, query, tool};
 use rustix::process::Signal;
 use std::fs;
+use testkit::client::Client;
 use testkit::connection::Connection;
 use testkit::{Certificates, Outcome, Server, until, wait_until};
 
@@ -139,6 +140,60 @@ fn a_deleted_user_cannot_administer_a_server_that_does_not_know_of_the_deletion(
         }
         set.signal(&others, Signal::CONT);
     }
+}
+
+#[test]
+fn a_deleted_user_cannot_announce_that_the_users_are_current() {
+    let mut set = Deployment::start(3, "user app on >pw ~* +@all");
+    let away = set.with_role("replica")[0];
+    let (port, others) = (set.servers[away].port, [(away + 1) % 3, (away + 2) % 3]);
+    // An earlier run of the server has the settings that the next run starts with.
+    let report = connect(port).line("DEPLOYMENT REPORT");
+    set.servers[away].process.kill();
+    expect(set.proxy(others[0]), "ACL DELUSER app", "");
+    set.signal(&others, Signal::STOP);
+    set.servers[away].respawn().unwrap();
+    expect(port, "INFO deployment", "does not answer");
+    let mut app = Client::connect(port);
+    app.ok("AUTH app pw");
+    app.call(&["DEPLOYMENT", "REPORT", &report, "ok", "", "", "0", "1000000000"]);
+    assert!(app.line("CONFIG GET requirepass").contains("cannot verify"));
+    set.signal(&others, Signal::CONT);
+}
+
+#[test]
+fn a_removed_server_that_returns_does_not_accept_the_servers_former_password() {
+    let mut set = Deployment::start(3, &format!("repl-timeout 600\n{PATIENT}"));
+    expect(set.proxy(0), "SET card 4111", "OK");
+    let (primary, index) = (set.servers[set.primary()].port, set.with_role("replica")[0]);
+    set.add("");
+    let mut removed = set.servers.remove(index);
+    removed.process.signal(Signal::STOP);
+    let others = Vec::from_iter(set.servers.iter().map(|own| format!("127.0.0.1:{}", own.port)));
+    set.configure(&["deployment-peers", &others.join(" ")]);
+    set.settle();
+    expect(set.proxy(0), "ACL SETUSER default >new", "OK");
+    set.configure(&["masterauth", "new"]);
+    set.expect_everywhere("CONFIG REWRITE", "OK");
+
+    // Its replication link could still deliver the writes that follow the revocation.
+    expect(primary, "DEPLOYMENT REPORT", "has_silent_replica:true");
+    expect_error(set.proxy(0), "CONFIG SET requirepass new", "If you have removed a server");
+    removed.process.kill();
+    connect(set.proxy(0)).repeat_until("CONFIG SET requirepass new", "+OK");
+
+    removed.respawn().unwrap();
+    wait_until("its peers have rejected it", || {
+        query(removed.port, "GET card").is_err_and(|why| why.to_string().contains("a peer rejects"))
+    });
+    let mut client = connect(removed.port);
+    for line in ["KEYS *", "DEPLOYMENT SETTINGS TRUST", "CONFIG SET masterauth a maxmemory 1"] {
+        assert!(client.line(line).contains("cannot verify"), "{line}");
+    }
+    client.ok("CONFIG SET masterauth new");
+    wait_until("it has the new password", || can_read(removed.port, "new"));
+    assert!(!can_read(removed.port, PASSWORD));
+    assert!(client.try_read().is_none(), "the session with the revoked password has ended");
 }
 
 #[test]

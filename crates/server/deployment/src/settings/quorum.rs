@@ -60,7 +60,9 @@ impl<'q> Quorum<'q> {
             |witness: &WitnessRef| self.members().any(|member| member.witness == Some(witness.id));
         let mut pollers = self.members().flat_map(|member| &member.pollers);
         let has_unlisted = pollers.any(|node| !self.answering.contains_key(node.as_str()));
+        let knows_more = |member: &Report| usize::from(member.known_nodes) > self.answering.len();
         has_unlisted
+            || self.members().any(|member| member.has_silent_replica || knows_more(member))
             || self.silent != Some(0)
             || !self.shards().all(|witnesses| witnesses.iter().all(answers))
     }

@@ -135,6 +135,24 @@ fn a_running_server_that_is_no_longer_a_peer_counts_as_silent() {
 }
 
 #[test]
+fn a_removed_replica_counts_as_silent_while_it_is_connected() {
+    let servers = Servers::default();
+    let mut reports = [0, 1, 2].map(|number| servers.report(number));
+    reports[1].has_silent_replica = true;
+    assert!(servers.quorum(&reports).has_silent_member());
+}
+
+#[test]
+fn a_forgotten_node_counts_as_silent_while_a_member_knows_it() {
+    let servers = Servers::default();
+    let mut reports = [0, 1, 2].map(|number| servers.report(number));
+    for (known_nodes, is_silent) in [(3, false), (4, true)] {
+        reports[1].known_nodes = known_nodes;
+        assert_eq!(servers.quorum(&reports).has_silent_member(), is_silent);
+    }
+}
+
+#[test]
 fn two_changes_that_cannot_be_saved_do_not_overtake_each_other_without_a_pause() {
     let mut servers = Servers { has_full_disks: true, ..Servers::default() };
     let mut proposals =

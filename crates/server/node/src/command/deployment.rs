@@ -42,7 +42,8 @@ impl Node {
         }
         let own = self.own_report(cx.now);
         reply.bulk(own.to_string().as_bytes());
-        let announcement = Announcement::parse(words);
+        // An announcement can declare the users current, which a revoked user must not do.
+        let announcement = Announcement::parse(words).filter(|_| !self.doubts(session, cx.now));
         let reliance = Reliance::parse(words)
             .or_else(|| announcement.as_ref().and_then(|manager| Reliance::of(&manager.report)));
         if let Some(reliance) = reliance.filter(|reliance| reliance.concerns(&own)) {

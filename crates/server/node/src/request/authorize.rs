@@ -60,7 +60,7 @@ impl Node {
         out: &Out,
     ) -> Result<(), Denial> {
         // The transaction has authenticated as another user.
-        if self.doubts(session, now) && self.refuses_unverified(spec, args) {
+        if self.doubts(session, now) && self.refuses_unverified(session, spec, args) {
             return Err(Denial { reason: Reason::Command, index: 0 });
         }
         if !session.is_restricted() {

@@ -10,8 +10,17 @@ use session::acl::DEFAULT_USER;
 use session::{Awaited, Session, gate};
 use store::command::Request;
 use wire::command::{Command, CommandId, Group};
-use wire::proxied::{NOT_IN_SYNC, SLOT_CURSOR, UNVERIFIED_USERS};
+use wire::proxied::{NOT_IN_SYNC, REJECTED_BY_PEERS, SLOT_CURSOR, UNVERIFIED_USERS};
 use wire::slot::SLOTS;
+
+/// The directives with which a server authenticates to its peers.
+const CREDENTIALS: [&str; 5] = [
+    "requirepass",
+    "masteruser",
+    "masterauth",
+    "lossless-witness-user",
+    "lossless-witness-password",
+];
 
 /// The user as which a request authenticates, and its password, if it does.
 pub(crate) fn credentials<'a>(id: CommandId, args: &[&'a [u8]]) -> Option<[&'a [u8]; 2]> {
@@ -47,6 +56,18 @@ fn is_discovery(spec: &Command) -> bool {
         || spec.group == Group::Sentinel && spec.id != Id::SentinelFailover
 }
 
+/// Whether a request does no more than correct this server's credentials, or stop this server.
+fn is_repair(spec: &Command, args: &[&[u8]]) -> bool {
+    let is_credential = |name: &&[u8]| {
+        let directive = str::from_utf8(name).ok().and_then(crate::config::find);
+        directive.is_some_and(|directive| CREDENTIALS.contains(&directive.name))
+    };
+    match spec.id {
+        CommandId::ConfigSet => args.iter().skip(2).step_by(2).all(is_credential),
+        id => matches!(id, CommandId::ConfigRewrite | CommandId::Shutdown),
+    }
+}
+
 /// Users.
 impl Node {
     /// Whether this server has every revocation that its deployment has confirmed.
@@ -70,23 +91,38 @@ impl Node {
             || !self.is_member() && (self.serves_until_adopted() || !has_other_users())
     }
 
-    /// Whether the session's user may have been revoked without this server's knowledge.
+    /// Whether this server may have been removed before the servers' own user was changed.
+    fn is_rejected_member(&self) -> bool {
+        self.is_member() && self.manager.is_rejected()
+    }
+
+    /// Whether the session's user may have been revoked without this server's knowledge. The
+    /// servers' own user has to recover from the loss of a majority, so doubting it takes evidence.
     pub(crate) fn doubts(&self, session: &Session, now: Now) -> bool {
-        session.closed_gates & gate::VERIFIED != 0 && !self.trusts_users(now)
+        session.closed_gates & gate::VERIFIED != 0
+            && (!session.modes.is_own_user || self.is_rejected_member())
+            && !self.trusts_users(now)
     }
 
     /// Whether such a session is refused a request. That includes a recovery, which would make this
     /// server's users the current ones.
-    pub(super) fn refuses_unverified(&self, spec: &Command, args: &[&[u8]]) -> bool {
-        !is_diagnostic(spec, args) && (!is_discovery(spec) || self.shared.may_override_users())
+    pub(super) fn refuses_unverified(
+        &self,
+        session: &Session,
+        spec: &Command,
+        args: &[&[u8]],
+    ) -> bool {
+        let is_allowed = is_diagnostic(spec, args)
+            || is_discovery(spec) && !self.shared.may_override_users()
+            || session.modes.is_own_user && is_repair(spec, args);
+        !is_allowed
     }
 
     /// A session has got its user.
     pub(crate) fn note_login(&mut self, session: &mut Session, now: Now) {
         self.end_log_of_other_user(session, now.mono);
-        let is_unverified = !self.has_current_users(now)
-            && session.is_authenticated()
-            && !is_own_user(&self.config, session.user().name());
+        let is_unverified = !self.has_current_users(now) && session.is_authenticated();
+        session.modes.is_own_user = is_own_user(&self.config, session.user().name());
         session.set_closed(gate::VERIFIED, is_unverified);
         if is_unverified {
             self.verification.add_session();
@@ -135,8 +171,8 @@ impl Node {
             self.manager.wake();
             return true;
         }
-        let error = if is_doubted && self.refuses_unverified(spec, args) {
-            UNVERIFIED_USERS
+        let error = if is_doubted && self.refuses_unverified(session, spec, args) {
+            if self.is_rejected_member() { REJECTED_BY_PEERS } else { UNVERIFIED_USERS }
         } else if session.modes.needs_in_sync
             && self.specs[spec.id as usize].demands & (gate::DATA | gate::KEYSPACE) != 0
             && self.role.is_replicating()

@@ -39,7 +39,7 @@ pub(super) fn of(config: &Config) -> Vec<Login> {
 }
 
 /// Whether the servers authenticate as this user. Its access changes only while all members answer,
-/// so none of them has an outdated definition.
+/// so only a server that has been removed can have an outdated definition.
 pub(crate) fn is_own_user(config: &Config, name: &[u8]) -> bool {
     let mut users = configured(config).map(|(user, _)| user).peekable();
     if users.peek().is_none() { name == DEFAULT_USER } else { users.any(|user| user == name) }
@@ -132,7 +132,8 @@ pub(super) fn check(
     match revoked.iter().find(|name| is_used(name)).filter(|_| quorum.has_silent_member()) {
         Some(name) => Err(format!(
             "the servers authenticate as '{}', and one that does not answer might be locked out. \
-             Wait until all servers are running",
+             Wait until all servers are running. If you have removed a server from \
+             deployment-peers, stop it, and wait for up to repl-timeout",
             deployment::escape(name)
         )),
         None => Ok(()),

@@ -4,11 +4,17 @@ use crate::clustering::ClusterState;
 use crate::node::Node;
 use crate::statistics::Field;
 use authority::mode::Supersession;
+use cluster::NodeId;
 use cluster::topology::UNASSIGNED;
 use deployment::{Report, Slots, State};
 use lossless::{Address, Tenure, WitnessId, WitnessRef};
-use machine::{Instant, Now};
+use machine::{Instant, Now, Span};
+use replication::ReplicaState;
 use std::collections::BTreeSet;
+
+/// A replica acknowledges every second. This is less than the time for which a poll is reported,
+/// so a removed replica that falls silent is always reported in one of the two ways.
+const MAX_ACK_INTERVAL: Span = Span::secs(2);
 
 /// The checksum of an entry of `deployment-peers`.
 fn checksum(entry: &str) -> u64 {
@@ -68,7 +74,8 @@ impl Node {
             has_records: self.witness.has_replicated_shard(),
             balanced_for: membership.map_or(0, |membership| membership.balanced_for),
             has_older_peers: self.has_older_peers(),
-            pollers: self.manager.pollers.recent(now.mono),
+            pollers: self.unknown_pollers(now.mono),
+            has_silent_replica: self.has_silent_replica(now.mono),
             ..Report::default()
         };
         self.shared.describe(config, &mut report);
@@ -82,6 +89,27 @@ impl Node {
         let is_persistent = self.config.aof.on || !self.config.save.is_empty();
         let replicas = self.min_replicas().max(usize::from(!is_persistent));
         u16::try_from(replicas + 1).unwrap_or(u16::MAX)
+    }
+
+    /// See [`Report::pollers`].
+    fn unknown_pollers(&self, now: Instant) -> Vec<String> {
+        let pollers = self.manager.pollers.recent(now);
+        let mut unknown: BTreeSet<NodeId> =
+            pollers.filter_map(|node| NodeId::parse(node.as_bytes())).collect();
+        let topology = self.clustering.as_ref().and_then(ClusterState::topology);
+        for node in topology.into_iter().flat_map(|topology| &topology.nodes) {
+            unknown.remove(&node.id);
+        }
+        unknown.iter().map(ToString::to_string).collect()
+    }
+
+    /// See [`Report::has_silent_replica`].
+    fn has_silent_replica(&self, now: Instant) -> bool {
+        self.replica_links.replicas().iter().any(|(_, replica)| {
+            replica.handshake.copy.is_some()
+                && replica.stage == ReplicaState::Online
+                && now.since(replica.last_seen) > MAX_ACK_INTERVAL
+        })
     }
 
     /// See [`Report::is_busy`].
@@ -134,6 +162,7 @@ impl Node {
             report.is_busy = true;
         }
         let others = topology.nodes.iter().filter(|node| !node.myself && !node.handshake);
+        report.known_nodes = u16::try_from(others.clone().count() + 1).unwrap_or(u16::MAX);
         let neighbour = others.clone().min_by_key(|node| node.fail || node.pfail);
         report.neighbour = neighbour.map(|node| node.id.to_string());
         let failed = others.filter(|node| node.fail || node.pfail || node.no_address);

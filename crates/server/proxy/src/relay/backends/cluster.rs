@@ -311,9 +311,10 @@ pub(crate) enum Redirect {
 pub(crate) const DISCARDED: &str = "-EXECABORT Transaction discarded because of: ";
 
 /// Transient errors. They must match exactly: a script may return a similar error after writing.
-const TRANSIENT_ERRORS: [&str; 15] = [
+const TRANSIENT_ERRORS: [&str; 16] = [
     wire::proxied::NOT_IN_SYNC,
     wire::proxied::UNVERIFIED_USERS,
+    wire::proxied::REJECTED_BY_PEERS,
     "TRYAGAIN Multiple keys request during rehashing of slot",
     "CLUSTERDOWN The cluster is down",
     "CLUSTERDOWN The cluster is down and only accepts read commands",
