@@ -125,18 +125,12 @@ for unit in "${nodes[@]}" "${others[@]}"; do
   expect holdfast ps -o user= -p "$(main_pids "$unit")"
 done
 
-step "the backup service archives the cluster, and the timer's service rehearses a restore"
+step "the backup service archives the cluster"
 echo 'OPTIONS="create --follow 127.0.0.1:7000 archive"' >/etc/default/holdfast-backup
-echo 'OPTIONS="archive"' >/etc/default/holdfast-rehearsal
 systemctl start holdfast-backup
 eventually prints 'Saved 2000 keys' journalctl --unit holdfast-backup
-systemctl enable --quiet --now holdfast-rehearsal.timer
-prints holdfast-rehearsal.service systemctl list-timers
-systemctl start holdfast-rehearsal
-eventually prints 'snapshot of .* 2000 .* ok$' journalctl --unit holdfast-rehearsal
-grep -q '"failures":0' /var/lib/holdfast/backup/archive/checks/rehearsal.json
 systemctl stop holdfast-backup
-rm /etc/default/holdfast-{backup,rehearsal}
+rm /etc/default/holdfast-backup
 
 step "a killed node is restarted"
 systemctl kill --signal KILL holdfast-server@7005
@@ -152,6 +146,15 @@ dpkg --install /mnt/new/*.deb >upgrade.log
 grep -q holdfast-server@7003.service upgrade.log
 expect "$files" checksums "${configuration[@]}"
 expect "$pids" main_pids "${nodes[@]}" "${others[@]}"
+
+step "the timer's service rehearses a restore of the old binary's backup"
+echo 'OPTIONS="archive"' >/etc/default/holdfast-rehearsal
+systemctl enable --quiet --now holdfast-rehearsal.timer
+prints holdfast-rehearsal.service systemctl list-timers
+systemctl start holdfast-rehearsal
+eventually prints 'snapshot of .* 2000 .* ok$' journalctl --unit holdfast-rehearsal
+grep -q '"failures":0' /var/lib/holdfast/backup/archive/checks/rehearsal.json
+rm /etc/default/holdfast-rehearsal
 
 step "a rolling restart switches to the new binary"
 for port in "${ports[@]}"; do
