@@ -1,6 +1,7 @@
 //! `holdfast backup restore`: verifies a backup and its log, shows the plan, and writes both.
 
 mod contents;
+mod interruption;
 mod plan;
 mod preflight;
 pub(super) mod rehearsal;
@@ -162,6 +163,7 @@ pub(super) fn run(
         preflight::check_flush(&restore, &target)?;
     }
     let connections = restore.connect(&target)?;
+    interruption::report_signals().map_err(Error::refused)?;
     let outcome = restore.write(connections, &target, (&contents, proof.as_ref()));
     outcome.map_err(|error| Error::Interrupted(Box::new(error)))?.print(&contents);
     settings.apply(&target, connector)

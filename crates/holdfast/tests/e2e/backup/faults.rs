@@ -4,8 +4,10 @@ use super::preload::{FileFault, INJECTED};
 use super::{Site, copy, files};
 use crate::support::backup::{at, backup, follow_command, location, restore, wait_for_archive};
 use crate::tools::every_request;
+use rustix::process::Signal;
 use std::fs;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::mpsc;
 use testkit::{Fault, Faults, Outcome, Process, TestDir, holdfast_command, wait_until};
 
 /// A round with `--follow` mostly waits for segments.
@@ -150,6 +152,28 @@ fn each_request_of_restore_fails() {
             prepare_restore(&site);
             check_restore(&site, &round.run(|| Outcome::of(&mut holdfast_command(&words))));
         });
+    }
+}
+
+#[test]
+fn a_restore_that_a_signal_ends_says_that_the_target_is_incomplete() {
+    let (site, faults) = (archived(), Faults::default());
+    let relay = faults.relay(site.target.port).expect("a relay");
+    let words = ["backup", "restore", "--replace", "--yes", &location(&site.dir), &at(relay.port)];
+    for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143)] {
+        // The relay holds the write of one key, until `release` is dropped.
+        let ((notify, notified), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
+        faults.fail_among(0, Fault::Outage, move |line| {
+            line.starts_with("RESTORE set ") && notify.send(()).is_ok() && released.recv().is_err()
+        });
+        let mut process = site.dir.spawn(holdfast_command(&words));
+        wait_until("the restore writes the keys", || notified.try_recv().is_ok());
+        process.signal(signal);
+        assert_eq!(process.wait().code(), Some(code));
+        assert!(process.log().contains("Run the restore again"), "{}", process.log());
+        drop(release);
+        restore(&site.dir, site.target.port, &[], 0);
+        assert_same_data(&site);
     }
 }
 
