@@ -65,6 +65,9 @@ pub fn check_name(name: &str) -> Result<(), &'static str> {
 /// # Errors
 /// The cause, for the user.
 pub fn parse_peers(text: &str, port: u16) -> Result<Vec<Address>, String> {
+    if text.contains(',') {
+        return Err("separate the peers with spaces, not with commas".into());
+    }
     let mut peers = Vec::new();
     for word in text.split_whitespace() {
         let is_bare_ipv6 = word.matches(':').count() > 1 && !word.contains("]:");
@@ -97,7 +100,7 @@ mod tests {
             shown.join(" "),
             "db1:6379 db1:7000 10.0.0.1:6379 [::1]:6379 [::2]:6379 [::3]:7000"
         );
-        assert_eq!(parse_peers("a,b", 1), Err("'a,b' is not HOST or HOST:PORT".into()));
+        assert!(parse_peers("a,b", 1).is_err_and(|error| error.contains("not with commas")));
         assert_eq!(parse_peers("a:0", 1), Err("'a:0' is not HOST or HOST:PORT".into()));
         assert_eq!(parse_peers("a a:1", 1), Err("a:1 is listed twice".into()));
     }

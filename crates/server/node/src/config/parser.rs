@@ -277,8 +277,12 @@ impl Line<'_> {
     /// Formats Redis's fatal error for this line.
     fn refused(&self, why: &str, hint: Option<String>) -> String {
         let (number, text) = (self.number, redacted_line(self.text, hint.as_deref()));
-        let hint = hint.map(|hint| redacted_line(hint.as_bytes(), None));
-        let hint = hint.map_or_else(String::new, |hint| format!("\ndid you mean '{hint}'?"));
+        let hint = match hint.map(|hint| redacted_line(hint.as_bytes(), None)) {
+            // The correction has only removed a comment, which is redacted with the password.
+            Some(hint) if hint == text => "\nmove the comment to a line of its own".into(),
+            Some(hint) => format!("\ndid you mean '{hint}'?"),
+            None => String::new(),
+        };
         format!(
             "{}Reading the configuration file, at line {number}\n>>> '{text}'\n{why}{hint}",
             head()
@@ -379,7 +383,7 @@ mod tests {
             ("user a >secret\naclfile users.acl", "either an ACL file or"),
             ("usr a >secret", "Bad directive"),
             ("requirepass my secret", "wrong number of arguments"),
-            ("requirepass secret # Comment", "wrong number of arguments"),
+            ("requirepass secret # Comment", "wrong number of arguments\nmove the comment"),
             ("requirepass=secret", "Bad directive"),
             ("requirepas secret", "did you mean 'requirepass'"),
             ("masteraut secret", "did you mean 'masterauth'"),
