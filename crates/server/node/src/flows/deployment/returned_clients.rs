@@ -78,9 +78,10 @@ impl Node {
 /// Whether [`setup`] and [`transaction`] cover all of a client's state.
 fn can_move(session: &Session) -> bool {
     let Modes { readonly, no_evict, no_touch, redirect, tls, notifications, .. } = session.modes;
-    let (is_proxied, others) = (true, Modes::default());
-    let restorable =
-        Modes { readonly, no_evict, no_touch, redirect, tls, notifications, is_proxied, ..others };
+    // The next server derives `is_own_user` from the login.
+    let is_own_user = session.modes.is_own_user;
+    let others = Modes { is_proxied: true, is_own_user, ..Modes::default() };
+    let restorable = Modes { readonly, no_evict, no_touch, redirect, tls, notifications, ..others };
     let mut waiting = session.waiting;
     waiting.end(Awaited::Pause);
     waiting.end(Awaited::Elements);
