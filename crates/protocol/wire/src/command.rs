@@ -81,6 +81,12 @@ impl Command {
         if self.arity < 0 { args >= least } else { args == least }
     }
 
+    /// Whether it runs a script or a function.
+    pub fn is_script(&self) -> bool {
+        use CommandId::{Eval, EvalRo, Evalsha, EvalshaRo, Fcall, FcallRo};
+        matches!(self.id, Eval | EvalRo | Evalsha | EvalshaRo | Fcall | FcallRo)
+    }
+
     /// The name with its parent's: `get`, `config|get`.
     pub fn full_name(&self) -> impl core::fmt::Display + use<> {
         FullName(self.name, self.parent.map(|parent| get(parent).name))

@@ -40,6 +40,10 @@ pub const REJECTED_BY_PEERS: &str = "LOADING This server cannot verify that its 
     because a peer rejects its credentials. INFO deployment names that peer. Correct masterauth, \
     or stop this server if it has been removed from its deployment";
 
+/// Ends a redirect or transient error with which a cluster node rejects a script, on a connection
+/// that has a reply log. The same error without this suffix is the script's own.
+pub const SCRIPT_NOT_RUN: &str = " (the script has not run)";
+
 /// Part of the error for a CONFIG SET that a proxy port cannot apply to the whole deployment.
 pub const LOCAL_DIRECTIVE: &str = "this directive applies to one server";
 

@@ -8,6 +8,7 @@ use GateError::{AofWrite, Fixed, Lossless, Subscribed};
 use script::Flags;
 use session::{Session, gate};
 use wire::command::{Command, CommandId};
+use wire::proxied::SCRIPT_NOT_RUN;
 
 /// Why a request is rejected.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -34,6 +35,13 @@ impl CommandRejection {
     pub(crate) fn text(&self) -> &str {
         let (Self::Error(text) | Self::Redirect(text) | Self::Ask(text)) = self;
         text
+    }
+
+    /// The error reply for a script of a cluster's proxy, if that proxy may retry the script.
+    pub(super) fn text_for_script(&self) -> Option<String> {
+        let codes = ["MOVED ", "ASK ", "TRYAGAIN ", "CLUSTERDOWN ", "LOADING ", "MASTERDOWN "];
+        let text = self.text();
+        codes.iter().any(|code| text.starts_with(code)).then(|| format!("{text}{SCRIPT_NOT_RUN}"))
     }
 }
 

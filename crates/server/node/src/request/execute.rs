@@ -337,6 +337,13 @@ impl Node {
                 }
                 CommandRejection::Redirect(_) | CommandRejection::Ask(_) => reply.error(error),
             }
+        } else if self.clustering.is_some()
+            && session.resumable.is_some()
+            && session.transaction.queue.is_none()
+            && spec.is_some_and(Command::is_script)
+            && let Some(error) = refused.text_for_script()
+        {
+            reply.error(&error);
         } else {
             session.transaction.abort();
             reply.error(error);

@@ -84,14 +84,12 @@ impl SlotPause {
     }
 
     fn verdict_on(&self, spec: &'static Command, args: &[&[u8]]) -> Option<Verdict> {
-        use CommandId::{Eval, EvalRo, Evalsha, EvalshaRo, Fcall, FcallRo};
+        use CommandId::{Eval, Evalsha, Fcall};
         let keys = command::key_positions(spec, args);
         let Some(slot) = keys.first().and_then(|key| args.get(key.index)).map(|key| slot(key))
         else {
             // A script may use keys that it has not named, and cannot wait once it runs.
-            let is_script =
-                matches!(spec.id, Eval | EvalRo | Evalsha | EvalshaRo | Fcall | FcallRo);
-            return (is_script && !self.paused.is_empty()).then_some(Verdict::Wait);
+            return (spec.is_script() && !self.paused.is_empty()).then_some(Verdict::Wait);
         };
         let may_write = spec.flags.has(flag::WRITE) || matches!(spec.id, Eval | Evalsha | Fcall);
         let waits = self.paused.contains(slot) || may_write && self.throttled.contains(slot);

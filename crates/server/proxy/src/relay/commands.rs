@@ -88,7 +88,6 @@ impl Commands {
 
     /// Parses a buffered request again, for redirects and retries.
     pub(crate) fn parse(&self, frontends: &Frontends, front: u16, mut bytes: &[u8]) -> Parsed {
-        use CommandId::{Eval, EvalRo, Evalsha, EvalshaRo, Fcall, FcallRo};
         let mut parsed = Parsed::default();
         let mut in_transaction = false;
         while let Some(words) = next_request(&mut bytes) {
@@ -100,10 +99,8 @@ impl Commands {
             let subcommand = words.get(1).and_then(|word| command::lookup_sub(spec, word));
             let spec = subcommand.unwrap_or(spec);
             in_transaction |= spec.id == CommandId::Multi;
-            let is_script =
-                matches!(spec.id, Eval | EvalRo | Evalsha | EvalshaRo | Fcall | FcallRo);
             // In a transaction its error is an element of the reply.
-            parsed.script = (is_script && !in_transaction).then_some(spec.id);
+            parsed.script = (spec.is_script() && !in_transaction).then_some(spec.id);
             parsed.writes_all |= spec.keys.is_empty() && spec.flags.has(flag::WRITE);
             let keys = command::key_positions(spec, &words);
             parsed.keys.extend(keys.iter().map(|key| words[key.index].clone()));

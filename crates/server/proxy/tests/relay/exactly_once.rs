@@ -1,9 +1,11 @@
 //! The relay of a deployment completes the requests of a lost link from its reply log.
 
 use crate::rig::{Client, Rig};
+use wire::proxied::SCRIPT_NOT_RUN;
 
 const FETCH: &str = "DEPLOYMENT REPLIES FETCH";
 const UNKNOWN: &str = "-ERR The outcome of these requests is unknown";
+const DOWN: &str = "-CLUSTERDOWN The cluster is down";
 const IN_DOUBT: &str = "the command may have been executed";
 
 /// Server 1 has a log, and answers none of these commands.
@@ -179,4 +181,29 @@ fn a_read_of_new_stream_entries_does_not_begin_again() {
         let has_reconnected = client.borrow().connections > 1;
         assert_eq!((rig.heard(2, "XREAD") > 0, has_reconnected), (is_repeated, !is_repeated));
     }
+}
+
+#[test]
+fn a_rejected_script_is_retried_although_the_node_has_recovered_at_once() {
+    for (script, error) in [
+        ("EVAL x 1 a", format!("-MOVED 15495 :2{SCRIPT_NOT_RUN}")),
+        ("EVAL x 1 a", format!("{DOWN}{SCRIPT_NOT_RUN}")),
+        ("FCALL_RO f 1 a", DOWN.into()),
+    ] {
+        let mut rig = Rig::deployment();
+        let client = rig.client();
+        rig.answers(1, script, &error);
+        let early = rig.ask(&client, script);
+        rig.answers(1, script, ":2");
+        assert_eq!(early + &rig.after(100, &client), "2", "{error}");
+    }
+}
+
+#[test]
+fn a_script_with_an_error_of_its_own_runs_once_although_the_cluster_has_failed_since() {
+    let (mut rig, client) = logging(&[]);
+    rig.answers(1, "EVAL x", DOWN);
+    rig.answers(1, "EVAL  1 a", &format!("{DOWN}{SCRIPT_NOT_RUN}"));
+    assert_eq!(rig.ask(&client, "EVAL x 1 a"), DOWN);
+    assert_eq!(rig.heard(1, "EVAL x"), 1);
 }

@@ -9,6 +9,7 @@ use crate::relay::request::{PendingRequest, Recipient};
 use connector::{DeploymentMap, ShardRoute, SlotMap, Target};
 use machine::{Address, Instant, Level, Out, Span};
 use std::collections::BTreeMap;
+use wire::proxied::SCRIPT_NOT_RUN;
 use wire::request::encode;
 use wire::slot::SLOTS;
 use wire::value::{self, Value};
@@ -334,10 +335,16 @@ const TRANSIENT_ERRORS: [&str; 16] = [
     "UNBLOCKED the stream key no longer exists",
 ];
 
+/// Whether the node says that it has rejected a script, as only a node of a deployment does.
+pub(crate) fn rejects_script(error: &[u8]) -> bool {
+    error.trim_ascii_end().ends_with(SCRIPT_NOT_RUN.as_bytes())
+}
+
 /// Classifies an error reply. `None` means that it is passed to the client.
 pub(crate) fn redirect(error: &[u8], asked: &Target) -> Option<Redirect> {
     let text = std::str::from_utf8(error).ok()?.trim_end();
     let text = text.strip_prefix(DISCARDED).or(text.strip_prefix('-'))?;
+    let text = text.strip_suffix(SCRIPT_NOT_RUN).unwrap_or(text);
     let mut words = text.split(' ');
     match words.next()? {
         kind @ ("MOVED" | "ASK") => {

@@ -19,11 +19,10 @@ impl Relay {
     pub(super) fn redirected(&mut self, id: LinkId, error: &[u8], now: Now, out: &mut Out) -> bool {
         let Some(link) = self.links.get(id) else { return false };
         let server = link.server;
-        if !self.backends[link.front].is_cluster()
-            || cluster::redirect(error, self.links.target(server)).is_none()
-        {
+        if !self.backends[link.front].is_cluster() {
             return false;
         }
+        let Some(kind) = cluster::redirect(error, self.links.target(server)) else { return false };
         let request_id = match link.pending().front().map(|pending| pending.recipient) {
             Some(Recipient::Client(request_id)) => request_id,
             // The error of a verification is read by `verified`. Queued commands go to any node.
@@ -33,11 +32,17 @@ impl Relay {
                 return false;
             }
         };
+        let is_marked = cluster::rejects_script(error);
+        if !is_marked && link.has_log() && self.awaits_script(link) {
+            // On this link, the node marks its rejections, so this error is the script's own.
+            return false;
+        }
         let Some(mut retry) = self.take_for_retry(id, request_id, now.mono) else { return true };
         let renames = self.frontends.renames(retry.front);
         let had_asking = retry.strip_asking(renames);
         let parsed = self.commands.parse(&self.frontends, retry.front, &retry.bytes);
-        if let Some(command) = parsed.script {
+        let is_harmless = kind == Redirect::Later && !retry.pending.writes;
+        if let Some(command) = parsed.script.filter(|_| !is_marked && !is_harmless) {
             // A script can return any error, also one that looks like a redirect, after it has
             // written. The error is believed only if the same node rejects the same command with an
             // empty script too, which needs no further permission.
@@ -57,6 +62,12 @@ impl Relay {
         }
         self.retries.add_barrier(request_id.client.conn, id, &self.links);
         true
+    }
+
+    /// Whether the oldest request of a link is a script.
+    fn awaits_script(&self, link: &Link) -> bool {
+        let parse = |bytes: &[u8]| self.commands.parse(&self.frontends, link.front, bytes);
+        link.copy_oldest().is_some_and(|(_, bytes)| parse(&bytes).script.is_some())
     }
 
     /// The node has answered the empty script, or the connection to it was lost (an empty `reply`).
