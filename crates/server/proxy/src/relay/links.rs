@@ -474,9 +474,13 @@ impl Links {
     }
 
     /// Makes the next connections to a cluster node wait for an answer before they send requests.
-    pub(crate) fn suspect(&mut self, server: u32) {
+    /// Closes the idle ones: if its host has restarted, each of them would fail a further attempt.
+    pub(crate) fn suspect(&mut self, server: u32, out: &mut Out) {
         self.suspect.insert(server);
         self.unprobed.insert(server);
+        let idle = self.idle.extract_if(.., |(own, _), _| *own == server).flat_map(|(_, ids)| ids);
+        let idle = Vec::from_iter(idle);
+        self.close(idle, out);
     }
 
     /// Makes the servers answer all blocked requests, before an exit.
@@ -563,7 +567,7 @@ impl Links {
         let origin = link.server;
         self.disconnect(id, out);
         self.count_loss(origin);
-        self.suspect(origin);
+        self.suspect(origin, out);
         self.recovering.insert(id, Recovery::new(origin, slot, now));
         self.next_recovery_check = Some(now);
         true

@@ -77,7 +77,7 @@ impl Relay {
         let why = if let Outcome::Unknown(why) = outcome { why } else { None };
         if !has_recovered {
             if is_cluster && link.was_ready() {
-                self.links.suspect(link.server);
+                self.links.suspect(link.server, out);
             }
             self.backends[front].lost(&link, why, now, out);
         }
