@@ -23,6 +23,12 @@ pub(super) struct Shard {
     pub(super) link: Option<Link>,
 }
 
+impl Shard {
+    fn overlaps(&self, slots: &Slots) -> bool {
+        self.stream.cursor.slots.iter().any(|slot| slots.contains(slot))
+    }
+}
+
 /// A running feed, which ends when this is dropped.
 pub(super) struct Link {
     pub(super) id: u64,
@@ -148,17 +154,24 @@ impl Shards {
         if is_dissolved { Err(Gap::Ownership) } else { Ok(()) }
     }
 
-    fn attach_primary(&mut self, source: &Source, info: &Info, slots: &Slots) -> Result<(), Gap> {
+    /// The index of the shard that a primary with these slots continues, if it is a known one.
+    fn match_primary(&mut self, info: &Info, slots: &Slots) -> Option<usize> {
         let replid = info.field("master_replid");
         let is_same = |shard: &Shard| replid == Some(&shard.stream.cursor.replid);
-        let overlaps =
-            |shard: &Shard| shard.stream.cursor.slots.iter().any(|slot| slots.contains(slot));
         // A replica that has left the shard has its history too, but none of its slots.
         let succeeds =
-            |shard: &Shard| feed::continues(info, &shard.stream.cursor) && overlaps(shard);
-        match self.all.iter().position(is_same).or_else(|| self.all.iter().position(succeeds)) {
+            |shard: &Shard| feed::continues(info, &shard.stream.cursor) && shard.overlaps(slots);
+        if self.all.iter().any(succeeds) {
+            // During a failover, a survey may have shown it without slots, like a new shard.
+            self.all.retain(|shard| !is_same(shard) || !shard.stream.cursor.slots.is_empty());
+        }
+        self.all.iter().position(is_same).or_else(|| self.all.iter().position(succeeds))
+    }
+
+    fn attach_primary(&mut self, source: &Source, info: &Info, slots: &Slots) -> Result<(), Gap> {
+        match self.match_primary(info, slots) {
             Some(index) if self.all[index].link.is_some() => Ok(()),
-            None if self.all.iter().any(|shard| shard.link.is_none() && overlaps(shard)) => {
+            None if self.all.iter().any(|shard| shard.link.is_none() && shard.overlaps(slots)) => {
                 let primary = name(source.address);
                 Err(Gap::Lost(format!("the primary {primary} has another replication history")))
             }
@@ -218,4 +231,25 @@ impl Shards {
 
 fn has_databases(info: &Info) -> bool {
     info.databases().any(|database| database.index > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_successor_that_was_first_seen_without_slots_continues_its_shard() {
+        let cursor =
+            |replid: &str, slots| Cursor { replid: replid.into(), slots, ..Cursor::default() };
+        let cursors = vec![cursor("new", Slots::default()), cursor("old", Slots::all())];
+        let mut shards = Shards::new(cursors, std::sync::mpsc::channel().0);
+        let fields =
+            "master_replid:new master_repl_offset:9 master_replid2:old second_repl_offset:5";
+        let info = Info(fields.replace(' ', "\r\n"));
+        for (slots, continued) in [(Slots::default(), "new"), (Slots::all(), "old")] {
+            let index = shards.match_primary(&info, &slots).expect("a known shard");
+            assert_eq!(shards.all[index].stream.cursor.replid, continued);
+        }
+        assert_eq!(shards.all.len(), 1);
+    }
 }
