@@ -144,6 +144,8 @@ pub(crate) struct Election {
     pub(crate) is_unconfirmed: bool,
     /// It no longer waits for the other members, which have been absent for too long.
     pub(crate) has_waited: bool,
+    /// For this long after its start, it does not outbid another candidate.
+    pub(crate) yield_time: Span,
     /// The result of comparing such a copy with those of the running servers.
     comparison: Comparison,
     /// The witnesses know no shard of this server, so it founds one once its files are saved.
@@ -203,6 +205,7 @@ impl Election {
             lease: LEASE,
             is_unconfirmed: false,
             has_waited: false,
+            yield_time: Span(0),
             comparison: Comparison::Verified,
             is_founding: false,
         }
@@ -286,7 +289,7 @@ impl Election {
             (Stage::Read(_), _) if facts.leaves_role_to_others() && !is_takeover => {
                 Err(Failure::NotReady)
             }
-            (Stage::Read(_), Some(_)) => self.read(views, facts, rng),
+            (Stage::Read(_), Some(_)) => self.read(views, facts, rng, now),
             (&Stage::Promise(_, term), Some(me)) => self.collect_promises(term, views, facts, me),
         };
         match step {
@@ -378,6 +381,7 @@ impl Election {
         views: &Views,
         facts: &Facts<'_>,
         rng: &mut Rng,
+        now: Instant,
     ) -> Result<Option<Stage>, Failure> {
         let since = self.since;
         let is_fresh = |answer: &Answer| answer.asked >= since;
@@ -387,7 +391,9 @@ impl Election {
             return Ok(None);
         }
         let answers: Vec<&Answer> = views.answers().filter(|answer| is_fresh(answer)).collect();
-        if !self.compare(record, &answers, facts)? {
+        let has_rival = answers.iter().any(|answer| answer.reply.promised > record.term);
+        let yields = has_rival && now.since(self.began) < self.yield_time;
+        if yields || !self.compare(record, &answers, facts)? {
             return Ok(None);
         }
         let primary = record.primary();

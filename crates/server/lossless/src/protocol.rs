@@ -377,6 +377,14 @@ impl Protocol {
         self.activity = Activity::Electing(Box::new(election));
     }
 
+    /// Makes the election in progress wait for any earlier candidate. That candidate may
+    /// still be waiting for the old primary's lease, and would lose to a higher term.
+    pub fn yield_to_rivals(&mut self) {
+        if let Activity::Electing(election) = &mut self.activity {
+            election.yield_time = ELECTION_TIME;
+        }
+    }
+
     /// Ends the tenure or election. To be called when the server becomes a replica, and when its
     /// copy ID changes.
     pub fn step_down(&mut self) {

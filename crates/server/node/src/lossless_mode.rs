@@ -542,6 +542,11 @@ impl LosslessMode {
         self.wake();
     }
 
+    /// See [`Protocol::yield_to_rivals`].
+    pub(crate) fn yield_to_rivals(&mut self) {
+        self.protocol.yield_to_rivals();
+    }
+
     /// The tenure, to request a change.
     pub(crate) fn tenure_mut(&mut self) -> Option<&mut Tenure> {
         if self.is_enrolled() {

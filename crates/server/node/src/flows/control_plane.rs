@@ -100,7 +100,15 @@ impl Node {
         if self.role.is_replicating() && self.lossless.tenure().is_none() {
             let motive = if is_manual { Motive::Requested } else { Motive::PrimaryFailed };
             self.lossless.stand(motive, now.mono);
+            if !is_manual && self.is_unfit() {
+                self.lossless.yield_to_rivals();
+            }
         }
+    }
+
+    /// Whether this replica is the last choice for a failover.
+    fn is_unfit(&self) -> bool {
+        self.lossless.protocol().sickness().is_some() || self.is_short_of_memory()
     }
 
     fn replace_primary(&mut self, promotion: &Promotion, now: Now, out: &mut Out) {
@@ -320,7 +328,7 @@ impl Node {
     /// The same, but an unchanged state does not wake the control plane.
     pub(crate) fn refresh_replication_state(&mut self, now: Now, out: &mut Out) {
         let data_age_ms = self.data_age(now);
-        let is_unfit = self.lossless.protocol().sickness().is_some() || self.is_short_of_memory();
+        let is_unfit = self.is_unfit();
         let Some(clustering) = &mut self.clustering else { return };
         if self.files.is_loading() || self.recovery.is_copying() {
             return clustering.send_state(ToCluster::Loading, out);
