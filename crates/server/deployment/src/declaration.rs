@@ -100,7 +100,8 @@ mod tests {
             shown.join(" "),
             "db1:6379 db1:7000 10.0.0.1:6379 [::1]:6379 [::2]:6379 [::3]:7000"
         );
-        assert!(parse_peers("a,b", 1).is_err_and(|error| error.contains("not with commas")));
+        let error = "separate the peers with spaces, not with commas";
+        assert_eq!(parse_peers("a,b", 1), Err(error.into()));
         assert_eq!(parse_peers("a:0", 1), Err("'a:0' is not HOST or HOST:PORT".into()));
         assert_eq!(parse_peers("a a:1", 1), Err("a:1 is listed twice".into()));
     }
