@@ -3,6 +3,7 @@ deployment-name {{ include "holdfast.name" . }}
 deployment-peers {{ include "holdfast.peers" . }}
 deployment-shards {{ .Values.shards }}
 deployment-replicas {{ .Values.replicas }}
+deployment-protected-mode yes
 cluster-enabled {{ gt (int .Values.shards) 1 | ternary "yes" "no" }}
 masteruser holdfast-peer
 proxy-port 6380

@@ -138,6 +138,29 @@ fn the_only_survivor_is_adopted_beside_empty_replacements() {
 }
 
 #[test]
+fn in_protected_mode_a_recovery_waits_until_every_survivor_is_trusted() {
+    let shape = "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 3";
+    let mut cluster = Deployment::start(4, &format!("{shape}\ndeployment-protected-mode yes"));
+    expect(cluster.proxy(0), "SET a 1", "OK");
+    let survivors = [cluster.primary(), cluster.with_role("replica")[2]];
+    let lost = cluster.kill_all_but(&survivors);
+    let (id, ports) = (cluster.id(survivors[0]), survivors.map(|at| cluster.servers[at].port));
+    for port in ports {
+        wait_until("the user is in doubt", || query(port, "CONFIG GET dir").is_err());
+    }
+    for port in ports {
+        let refusal = cluster.expect_tool(RECOVER, survivors[0], "DEPLOYMENT SETTINGS TRUST");
+        assert!(refusal.contains(&format!(":{port}")), "{refusal}");
+        assert_eq!(survivors.map(|index| cluster.id(index)), [id.as_str(); 2], "{refusal}");
+        expect(port, "DEPLOYMENT SETTINGS TRUST", "OK");
+    }
+    cluster.expect_tool(RECOVER, survivors[0], "is served by");
+    cluster.replace(&lost);
+    cluster.settle();
+    expect(cluster.proxy(lost[0]), "GET a", "1");
+}
+
+#[test]
 fn a_primary_that_is_not_kept_acknowledges_no_write_during_the_recovery() {
     let mut set = Deployment::start(4, "deployment-replicas 3");
     // The last server is no witness, so only one of the three is left.

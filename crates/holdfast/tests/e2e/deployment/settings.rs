@@ -1,8 +1,10 @@
 //! CONFIG SET and ACL on a proxy port, which apply to the whole deployment.
 
 use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect, peers, query, tool};
+use rustix::net;
 use rustix::process::Signal;
 use std::fs;
+use std::net::{SocketAddr, TcpStream};
 use testkit::client::Client;
 use testkit::connection::Connection;
 use testkit::{Certificates, Outcome, Server, until, wait_until};
@@ -27,6 +29,14 @@ fn expect_error(port: u16, line: &str, text: &str) {
     });
 }
 
+/// Connects from another address than the server's.
+fn connect_from_other_host(port: u16) -> TcpStream {
+    let socket = net::socket(net::AddressFamily::INET, net::SocketType::STREAM, None).unwrap();
+    net::bind(&socket, &SocketAddr::from(([127, 0, 0, 6], 0))).unwrap();
+    net::connect(&socket, &SocketAddr::from(([127, 0, 0, 1], port))).unwrap();
+    socket.into()
+}
+
 fn doctor(port: u16) -> String {
     let outcome = Outcome::of(&mut tool(&["doctor", &format!("127.0.0.1:{port}")]));
     outcome.stdout.split_whitespace().collect::<Vec<_>>().join(" ")
@@ -43,6 +53,26 @@ impl Deployment {
     #[track_caller]
     fn expect_everywhere(&self, line: &str, text: &str) {
         self.servers.iter().for_each(|server| expect(server.port, line, text));
+    }
+
+    /// Suspends a replica, and lists a new server in its place. Returns the replica.
+    fn replace_suspended_replica(&mut self) -> Server {
+        let index = self.with_role("replica")[0];
+        self.add("");
+        let removed = self.servers.remove(index);
+        removed.process.signal(Signal::STOP);
+        let address = |server: &Server| format!("127.0.0.1:{}", server.port);
+        let others = Vec::from_iter(self.servers.iter().map(address));
+        self.configure(&["deployment-peers", &others.join(" ")]);
+        self.settle();
+        removed
+    }
+
+    /// Has the servers authenticate with the password `new`. The old one remains valid.
+    fn add_new_password(&self) {
+        expect(self.proxy(0), "ACL SETUSER default >new", "OK");
+        self.configure(&["masterauth", "new"]);
+        self.expect_everywhere("CONFIG REWRITE", "OK");
     }
 }
 
@@ -165,16 +195,9 @@ fn a_deleted_user_cannot_announce_that_the_users_are_current() {
 fn a_removed_server_that_returns_does_not_accept_the_servers_former_password() {
     let mut set = Deployment::start(3, &format!("repl-timeout 600\n{PATIENT}"));
     expect(set.proxy(0), "SET card 4111", "OK");
-    let (primary, index) = (set.servers[set.primary()].port, set.with_role("replica")[0]);
-    set.add("");
-    let mut removed = set.servers.remove(index);
-    removed.process.signal(Signal::STOP);
-    let others = Vec::from_iter(set.servers.iter().map(|own| format!("127.0.0.1:{}", own.port)));
-    set.configure(&["deployment-peers", &others.join(" ")]);
-    set.settle();
-    expect(set.proxy(0), "ACL SETUSER default >new", "OK");
-    set.configure(&["masterauth", "new"]);
-    set.expect_everywhere("CONFIG REWRITE", "OK");
+    let primary = set.servers[set.primary()].port;
+    let mut removed = set.replace_suspended_replica();
+    set.add_new_password();
 
     // Its replication link could still deliver the writes that follow the revocation.
     expect(primary, "DEPLOYMENT REPORT", "has_silent_replica:true");
@@ -194,6 +217,43 @@ fn a_removed_server_that_returns_does_not_accept_the_servers_former_password() {
     wait_until("it has the new password", || can_read(removed.port, "new"));
     assert!(!can_read(removed.port, PASSWORD));
     assert!(client.try_read().is_none(), "the session with the revoked password has ended");
+}
+
+#[test]
+fn in_protected_mode_a_removed_server_without_peers_does_not_accept_the_former_password() {
+    let mut set = Deployment::start(3, &format!("appendonly yes\nappendfsync always\n{PATIENT}"));
+    expect(set.proxy(0), "CONFIG SET deployment-protected-mode yes", "OK");
+    expect(set.proxy(0), "SET card 4111", "OK");
+    let mut removed = set.replace_suspended_replica();
+    removed.process.kill();
+    set.add_new_password();
+    connect(set.proxy(0)).repeat_until("CONFIG SET requirepass new", "+OK");
+    set.servers.iter_mut().for_each(|server| server.process.kill());
+    removed.respawn().unwrap();
+    expect(removed.port, "INFO keyspace", "db0:keys=1");
+
+    let mut proxied = connect(removed.port);
+    proxied.ok("DEPLOYMENT PROXIED");
+    let mut remote = Client::from_stream(connect_from_other_host(removed.port));
+    remote.ok(&format!("AUTH {PASSWORD}"));
+    for line in [
+        "DEPLOYMENT SETTINGS TRUST",
+        "GET card",
+        "PSYNC ? -1",
+        "CONFIG SET deployment-protected-mode no",
+        "CONFIG SET masterauth new",
+        "LOSSLESS RECOVER 1.0000000000000001 KEEP",
+        "SHUTDOWN NOSAVE",
+    ] {
+        for client in [&mut remote, &mut proxied] {
+            assert!(client.line(line).contains("cannot verify"), "{line}");
+        }
+    }
+    // The server cannot tell this from a lost majority, so an operator on its host can overrule it.
+    let mut operator = connect(removed.port);
+    assert!(operator.line("GET card").contains("cannot verify"));
+    operator.ok("DEPLOYMENT SETTINGS TRUST");
+    assert_eq!(remote.line("GET card"), "4111");
 }
 
 #[test]

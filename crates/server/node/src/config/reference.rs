@@ -6,7 +6,7 @@ const INTRODUCTION: &str = include_str!("reference_introduction.txt");
 /// One line per supported directive: `name | unit or syntax | description`.
 const DESCRIPTIONS: &str = include_str!("descriptions.txt");
 /// The directives that neither Redis nor Valkey has.
-const HOLDFAST_ONLY: [&str; 24] = [
+const HOLDFAST_ONLY: [&str; 25] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
@@ -14,6 +14,7 @@ const HOLDFAST_ONLY: [&str; 24] = [
     "deployment-name",
     "deployment-paused",
     "deployment-peers",
+    "deployment-protected-mode",
     "deployment-replace-after",
     "deployment-replicas",
     "deployment-shards",

@@ -41,6 +41,9 @@ const LOCAL: [(&str, &[&str]); 5] = [
     ("the servers compare it with each other", &["deployment-"]),
 ];
 
+/// The exceptions to the prefix `deployment-`.
+const SHARED: [&str; 2] = ["deployment-paused", "deployment-protected-mode"];
+
 impl Directive {
     /// Why each server has a value of its own, if it has.
     pub(crate) fn local_reason(&self) -> Option<&'static str> {
@@ -49,7 +52,7 @@ impl Directive {
         match self.access {
             Access::Fixed => Some("it is read at startup"),
             Access::Protected => Some("it is an address or a path"),
-            Access::Mutable if self.name == "deployment-paused" => None,
+            Access::Mutable if SHARED.contains(&self.name) => None,
             Access::Mutable => {
                 LOCAL.iter().find(|(_, names)| names.iter().any(is_named)).map(|(why, _)| *why)
             }
@@ -71,6 +74,6 @@ mod tests {
         assert!(rows().all(|row| !is_secret(row.name) || row.local_reason().is_some()));
         let is_local = |name| find(name).unwrap().local_reason().is_some();
         assert!(["dir", "tls-port", "deployment-peers"].into_iter().all(is_local));
-        assert!(!["maxmemory", "lossless-lease", "deployment-paused"].into_iter().any(is_local));
+        assert!(!["maxmemory", "lossless-lease"].into_iter().chain(SHARED).any(is_local));
     }
 }

@@ -5,9 +5,10 @@ use super::admit::CommandRejection;
 use super::{Call, RequestContext};
 use crate::node::Node;
 use crate::shared_settings::is_own_user;
-use machine::{Now, Out};
+use machine::{Now, Out, Peer};
 use session::acl::DEFAULT_USER;
 use session::{Awaited, Session, gate};
+use std::net::Ipv4Addr;
 use store::command::Request;
 use wire::command::{Command, CommandId, Group};
 use wire::proxied::{NOT_IN_SYNC, REJECTED_BY_PEERS, SLOT_CURSOR, UNVERIFIED_USERS};
@@ -68,6 +69,24 @@ fn is_repair(spec: &Command, args: &[&[u8]]) -> bool {
     }
 }
 
+/// Whether a request is DEPLOYMENT SETTINGS TRUST.
+fn is_trust(spec: &Command, args: &[&[u8]]) -> bool {
+    spec.id == CommandId::DeploymentSettings
+        && matches!(args, [_, _, action] if action.eq_ignore_ascii_case(b"trust"))
+}
+
+/// Whether a client runs on this server's host. A proxy on this host may have clients anywhere.
+/// Not every loopback address counts, because a service mesh forwards clients from 127.0.0.6.
+fn is_on_this_host(session: &Session) -> bool {
+    let is_local = match &session.peer {
+        Peer::Tcp { remote, local } => {
+            remote.ip() == local.ip() || remote.ip().to_canonical() == Ipv4Addr::LOCALHOST
+        }
+        Peer::Unix { .. } => true,
+    };
+    is_local && !session.modes.is_proxied
+}
+
 /// Users.
 impl Node {
     /// Whether this server has every revocation that its deployment has confirmed.
@@ -96,11 +115,20 @@ impl Node {
         self.is_member() && self.manager.is_rejected()
     }
 
+    /// Whether `deployment-protected-mode` applies. An empty spare has nothing to protect, and has
+    /// to obey the manager before it has witnesses with which it could verify its users. An empty
+    /// primary is protected, or the protection would begin in the middle of its first transaction.
+    fn is_protected(&self) -> bool {
+        self.config.deployment.is_protected
+            && self.is_member()
+            && (self.lossless.is_enrolled() || self.data.has_data() || self.files.is_loading())
+    }
+
     /// Whether the session's user may have been revoked without this server's knowledge. The
-    /// servers' own user has to recover from the loss of a majority, so doubting it takes evidence.
+    /// servers' own user has to recover from the loss of a majority, so it is usually exempt.
     pub(crate) fn doubts(&self, session: &Session, now: Now) -> bool {
         session.closed_gates & gate::VERIFIED != 0
-            && (!session.modes.is_own_user || self.is_rejected_member())
+            && (!session.modes.is_own_user || self.is_rejected_member() || self.is_protected())
             && !self.trusts_users(now)
     }
 
@@ -112,9 +140,12 @@ impl Node {
         spec: &Command,
         args: &[&[u8]],
     ) -> bool {
+        let is_operator =
+            session.modes.is_own_user && (!self.is_protected() || is_on_this_host(session));
         let is_allowed = is_diagnostic(spec, args)
             || is_discovery(spec) && !self.shared.may_override_users()
-            || session.modes.is_own_user && is_repair(spec, args);
+            || is_operator && is_repair(spec, args)
+            || is_operator && is_trust(spec, args) && !self.is_rejected_member();
         !is_allowed
     }
 

@@ -130,7 +130,8 @@ fn run_seed(
         | Mode::Operator
         | Mode::SickHosts
         | Mode::ExactlyOnce
-        | Mode::ExactlyOnceCluster => {
+        | Mode::ExactlyOnceCluster
+        | Mode::Protected => {
             return declared::run(seed, mode);
         }
         Mode::Outages => {

@@ -11,6 +11,7 @@ pub(super) const ROWS: &[Directive] = &[
     supported("deployment-name", Kind::Special(name), "", slot!(deployment.name)),
     supported("deployment-paused", Kind::Bool, "no", slot!(deployment.is_paused)),
     supported("deployment-peers", Kind::Special(peers), "", slot!(deployment.peers)),
+    supported("deployment-protected-mode", Kind::Bool, "no", slot!(deployment.is_protected)),
     supported("deployment-replace-after", Kind::Int(1, INT), "60", slot!(deployment.replace_after)),
     supported("deployment-replicas", Kind::Int(1, 15), "2", slot!(deployment.replicas)),
     supported("deployment-shards", Kind::Int(1, 500), "1", slot!(deployment.shards)),

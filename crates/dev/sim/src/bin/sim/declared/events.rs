@@ -35,6 +35,7 @@ pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
             Event::RestoreSnapshot => site.restore_snapshot()?,
             Event::ForgetReplica => site.forget_replica()?,
             Event::Rename => site.rename()?,
+            Event::Isolation => site.isolate_protected_server()?,
             Event::Sickness(fault, victim) => site.sicken(fault, victim)?,
             Event::DamagedFile(victim) => site.damage_file(victim)?,
             Event::FailedPrimary(failure) => site.fail_primary(failure)?,

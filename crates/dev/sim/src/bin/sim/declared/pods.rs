@@ -220,6 +220,7 @@ impl Site {
         let mut directives = vec![
             ("deployment-name", self.sets[set].declared_name.clone()),
             ("deployment-replace-after", "8".into()),
+            ("deployment-protected-mode", yes(self.plan.is_protected)),
             ("cluster-enabled", yes(self.plan.shape.is_cluster)),
             ("availability-zone", format!("zone-{}", number % self.plan.zones)),
             ("bind", "0.0.0.0".into()),

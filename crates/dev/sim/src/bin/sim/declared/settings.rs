@@ -19,6 +19,8 @@ const CHANGE_PERIOD: Span = Span::secs(12);
 const PROBE_PERIOD: Span = Span::millis(600);
 /// Longer than a server takes to confirm or refuse a change.
 const TIMEOUT: Span = Span::secs(15);
+/// Longer than a server trusts its users without a majority.
+const ISOLATION_TIME: Span = Span::secs(4);
 /// The client of server 0 changes this in turn with its user.
 const DIRECTIVE: &str = "slowlog-max-len";
 
@@ -94,6 +96,22 @@ impl Site {
         let has_change = |site: &Site| !site.sets[0].ledger.borrow().confirmed.is_empty();
         self.wait_until("no change of the settings is confirmed", has_change)?;
         self.wait(|site| check_settings(&site.sets[0], &site.world)).map(drop)
+    }
+
+    /// Invariant: a protected server that has data and is cut off does not serve its own user.
+    pub(super) fn isolate_protected_server(&mut self) -> Outcome<()> {
+        let isolated = self.any_server();
+        for other in self.running().into_iter().filter(|number| *number != isolated) {
+            self.world.cut(self.sets[0].pods[isolated].host, self.sets[0].pods[other].host);
+        }
+        self.run(ISOLATION_TIME)?;
+        self.hang_up(isolated)?;
+        let has_data = self.report(isolated).is_some_and(|report| report.has_data);
+        if has_data && self.ask(isolated, &["CONFIG", "GET", "dir"])?.is_some() {
+            return Err(format!("server {isolated} is cut off, and serves the servers' own user"));
+        }
+        self.world.heal_all();
+        Ok(())
     }
 }
 

@@ -19,6 +19,10 @@ impl Site {
         let numbers = self.running();
         let mut servers = Vec::new();
         for &number in &numbers {
+            // The runbook's first step.
+            if self.plan.is_protected {
+                self.ask(number, &["DEPLOYMENT", "SETTINGS", "TRUST"])?;
+            }
             let Some(server) = self.read_server(number)? else { return Ok(true) };
             servers.push(server);
         }
