@@ -27,9 +27,9 @@ use cluster::message::Lossless;
 use copy::Provenance;
 use keeper_link::KeeperLink;
 use lossless::{
-    Address, CopyId, DataOffsets, DataTerm, Disk, Event, Facts, Identity, Links, LoadedData,
-    LocalCopy, Member, Membership, Motive, Origin, Protocol, Record, Role, Sickness, State,
-    StateFile, Tenure,
+    Address, CopyId, DataOffsets, DataTerm, DeploymentId, Disk, Event, Facts, Identity, Links,
+    LoadedData, LocalCopy, Member, Membership, Motive, Origin, Protocol, Record, Role, Sickness,
+    State, StateFile, Tenure,
 };
 use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Rng, Span, Ticket};
 use replicas::Followers;
@@ -57,6 +57,8 @@ pub(crate) struct LosslessMode {
     rng: Rng,
     identity: Option<Identity>,
     membership: Option<Membership>,
+    /// The deployment's former IDs that are on disk, even while another change is being saved.
+    saved_former_ids: Vec<DeploymentId>,
     followers: Followers,
     requests: Requests,
     lease: Lease,
@@ -144,6 +146,7 @@ impl LosslessMode {
             rng,
             identity: None,
             membership: None,
+            saved_former_ids: Vec::new(),
             followers: Followers::default(),
             requests: Requests::default(),
             lease: Lease::default(),
@@ -186,12 +189,14 @@ impl LosslessMode {
     ) -> Result<bool, String> {
         let Some(file) = &mut self.file else { return Ok(false) };
         let Some(result) = file.file_done(ticket, result, now, out) else {
+            self.record_saved_former_ids();
             self.wake();
             return Ok(false);
         };
         result.map_err(|why| format!("Cannot use '{}': {why}", file.path()))?;
         let State { record, forgotten, membership, supersession, .. } = file.state().clone();
         self.membership = membership;
+        self.record_saved_former_ids();
         self.protocol = Protocol::new(record, forgotten, self.rng.next_u64());
         self.update_enrolment();
         if let Some(cause) = supersession {
@@ -477,7 +482,7 @@ impl LosslessMode {
 
     /// Joins or leaves a deployment.
     pub(crate) fn set_membership(&mut self, membership: Option<Membership>) {
-        self.membership = membership;
+        (self.membership, self.saved_former_ids) = (membership, Vec::new());
         self.wake();
     }
 

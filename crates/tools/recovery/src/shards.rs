@@ -227,7 +227,8 @@ impl<'s> Survey<'s> {
         if kept.is_some() {
             return None;
         }
-        let has_successor = |copy: &Server| servers.iter().any(|other| other.supersedes(copy));
+        let has_successor =
+            |copy: &Server| self.participants.iter().any(|other| servers[*other].supersedes(copy));
         for (index, copy) in copies {
             let name = &copy.name;
             if copy.is_primary && copy.is_restored && !plan.in_sync.contains(&index) {

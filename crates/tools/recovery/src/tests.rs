@@ -70,6 +70,13 @@ fn a_superseded_server_is_not_recovered_by_default_while_its_successor_is_silent
 }
 
 #[test]
+fn a_successor_that_takes_no_part_does_not_permit_a_second_generation() {
+    let superseded = "deployment_id:1 lossless_superseded:recovery";
+    let set = servers(&[(superseded, BLOCKED), ("deployment_id:bb", RECOVERED)]);
+    assert!(refusal(&set, LOST).contains("has been superseded"));
+}
+
+#[test]
 fn separate_recoveries_are_never_merged() {
     let rival = "lossless_shard:c lossless_generation:1.dd";
     let set = servers(&[("", RECOVERED), (rival, RECOVERED), ("", BLOCKED)]);

@@ -3,7 +3,7 @@
 use super::{Deployment, expect, query, tool};
 use anyhow::ensure;
 use rustix::process::Signal;
-use std::thread;
+use std::{fs, thread};
 use testkit::{Outcome, Server, TIMEOUT, retry, wait_until};
 
 const RECOVER: &str = "lossless recover --witnesses-lost --yes";
@@ -213,6 +213,26 @@ fn a_recovered_survivor_restarts_and_is_not_replaced_by_servers_that_return() {
     set.servers.iter().for_each(|server| expect(server.port, "GET a", "new"));
     let files = set.servers[old].dir.file_names();
     assert!(files.iter().any(|name| name.starts_with("dump-kept-")), "{files:?}");
+}
+
+#[test]
+fn a_recovered_server_names_its_former_id_while_it_cannot_save_another_change() {
+    let mut set = Deployment::start(3, "");
+    let survivor = set.with_role("replica")[0];
+    let (id, others) = (set.id(survivor), set.kill_all_but(&[survivor]));
+    let (port, former) = (set.servers[survivor].port, &id["deployment_id:".len()..]);
+    set.expect_tool(RECOVER, survivor, "is served by");
+    let path = set.servers[survivor].dir.file(&format!("lossless-{port}.conf"));
+    // No file can be renamed to a directory.
+    wait_until("the directory exists", || {
+        fs::remove_file(&path).is_err() && fs::create_dir(&path).is_ok()
+    });
+    set.replace(&others);
+    expect(port, "INFO", "unsaved_state_files:lossless");
+    for line in ["INFO deployment", "DEPLOYMENT REPORT"] {
+        let reply = query(port, line).unwrap();
+        assert!(reply.contains(&format!("former_ids:{former}")), "{reply}");
+    }
 }
 
 #[test]

@@ -36,8 +36,15 @@ impl LosslessMode {
     /// The deployment's IDs in earlier generations. Peers stop when they find theirs among them, so
     /// they are reported only once they are saved.
     pub(crate) fn saved_former_ids(&self) -> &[DeploymentId] {
-        let membership = self.saved_state().and_then(|state| state.membership.as_ref());
-        membership.map_or(&[], |membership| &membership.former_ids)
+        &self.saved_former_ids
+    }
+
+    /// Updates those IDs if the state file is up to date.
+    pub(super) fn record_saved_former_ids(&mut self) {
+        let saved = self.saved_state().and_then(|state| state.membership.as_ref());
+        if let Some(saved) = saved.filter(|saved| Some(*saved) == self.membership.as_ref()) {
+            self.saved_former_ids = saved.former_ids.clone();
+        }
     }
 
     pub(crate) fn add_former_ids(&mut self, ids: &[DeploymentId]) {

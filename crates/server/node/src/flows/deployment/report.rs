@@ -198,8 +198,9 @@ impl Node {
         if let Some(id) = own.deployment {
             field("deployment_id", &id);
         }
-        if !own.former_ids.is_empty() {
-            let ids: Vec<String> = own.former_ids.iter().map(ToString::to_string).collect();
+        // Unsaved ones too: without them, a tool would take the new ID for another deployment's.
+        if let Some(member) = self.lossless.membership().filter(|own| !own.former_ids.is_empty()) {
+            let ids: Vec<String> = member.former_ids.iter().map(ToString::to_string).collect();
             field("deployment_former_ids", &ids.join(","));
         }
         field("deployment_node", &own.node);
