@@ -246,6 +246,12 @@ fn a_cluster_that_has_lost_a_shard_forms_again_beside_empty_replacements() {
     assert_ne!(cluster.id(survivors[0]), id, "the lost servers could return as members");
     expect(cluster.first, "CLUSTER INFO", "cluster_size:3");
     expect(cluster.proxy(0), "MGET a b c", "[new new new]");
+    wait_until("each shard has a third of the slots", || {
+        let check = cluster.expect_tool("cluster check", survivors[0], "slots) master");
+        let count =
+            |line: &str| line.strip_suffix(" slots) master")?.rsplit('(').next()?.parse().ok();
+        check.lines().filter_map(count).filter(|slots| (5400..5530).contains(slots)).count() == 3
+    });
 }
 
 #[test]

@@ -60,10 +60,23 @@ pub(super) fn scale<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned 
     {
         return Ok(());
     }
+    when_calm(seen, record_missing_shard(seen, layout))?;
     when_calm(seen, migrate(layout))?;
     let Some(node) = outdated else { return Ok(()) };
     let text = format!("Recording on {node} that the slots are balanced");
     step(node, Order::Balanced(shape.shards as u16), text)
+}
+
+/// The slots of a lost shard have gone to the others, so they are no longer balanced. Without a
+/// record of that, the shard that replaces it would look complete after its first migration.
+fn record_missing_shard(seen: &Observation<'_>, layout: &Layout<'_>) -> Planned {
+    let owners = layout.shards.iter().filter(|shard| shard.stage != Stage::New).count();
+    let unaware = seen.members().find(|node| usize::from(node.balanced_for) == layout.shape.shards);
+    let Some(node) = unaware.filter(|_| (1..layout.shape.shards).contains(&owners)) else {
+        return Ok(());
+    };
+    let text = format!("Recording on {node} that a shard has no slots");
+    step(node, Order::Balanced(owners as u16), text)
 }
 
 fn migrate(layout: &Layout<'_>) -> Planned {

@@ -216,7 +216,11 @@ fn slots_move_to_a_new_shard_once_that_has_its_replicas() {
     let linked = |report: &mut Report| {
         (report.is_replica, report.is_linked, report.primary) = (true, true, Some("4".into()));
     };
-    larger.with(5, linked).expect("step: Migrating 512 slots");
+    let larger = larger.with(5, linked);
+    larger.expect("step: Migrating 512 slots");
+    // The third shard replaces one that was lost.
+    let repaired = larger.with(1, |report| report.balanced_for = 3);
+    repaired.expect("step: Recording on h1:1 that a shard has no slots");
 }
 
 #[test]
