@@ -186,7 +186,7 @@ impl Failover {
             }
             (Some("takeover"), _) => "An operator requested a takeover, which needs no votes.",
             (Some("lossless-takeover"), _) => {
-                "An operator sent LOSSLESS TAKEOVER, which discards the data of the other servers."
+                "A recovery or LOSSLESS TAKEOVER chose this server's data over that of the others."
             }
             (Some("replicaof"), _) => "An operator or a Sentinel sent REPLICAOF NO ONE.",
             (Some(other), _) => return format!("The recorded cause is '{other}'."),

@@ -284,8 +284,8 @@ fn unreachable(report: &mut Report<'_>) {
             }
             _ if node.is_rejecting => "It is running. Check credentials, permissions and renames.",
             _ if deployment.is_declared() => {
-                "Look for a damaged file in its log. Otherwise restart it, or start an empty \
-                 server in its place."
+                "Check its host and the network, and look for a damaged file in its log. Then \
+                 restart it, or start an empty server in its place."
             }
             _ if node.address.1 == 0 => "If it was replaced, run holdfast cluster del-node.",
             _ if serves => "Restart it, or repair the network.",

@@ -3,6 +3,9 @@
 use survey::{Deployment, Kind, Node, Shard};
 
 const ASYNCHRONOUS: &str = "Writes that the replica has not received are lost";
+const SUPERSEDED: &str = "A recovery has replaced servers of this shard. Do not recover those \
+                          again: run doctor with the address of a recovered server.";
+const TRUST: &str = "send each running server DEPLOYMENT SETTINGS TRUST from its own host, and ";
 
 /// The remedy for a shard whose primary is down, or which has only replicas.
 pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
@@ -52,6 +55,12 @@ pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
 pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
     let mut nodes =
         shard.sentinels.iter().copied().chain(shard.servers()).map(|node| &deployment.nodes[node]);
+    let has_field = |node: &usize, name| {
+        deployment.nodes[*node].reading().is_some_and(|own| own.info.field(name).is_some())
+    };
+    if shard.servers().any(|node| has_field(&node, "lossless_superseded")) {
+        return SUPERSEDED.into();
+    }
     let seed = nodes.find(|node| node.reading().is_some());
     let mut command =
         format!("holdfast lossless recover {}", seed.map_or_else(String::new, |node| node.name()));
@@ -60,24 +69,30 @@ pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
     }
     let is_in_sync =
         |node: usize| deployment.nodes[node].lossless().is_some_and(|status| status.is_in_sync);
+    let mut first = "";
     let risk = if deployment.lossless(shard).is_none_or(|status| !status.has_witness_majority()) {
         command += " --witnesses-lost";
+        first = if deployment.is_declared() { TRUST } else { "" };
         "Acknowledged writes that only the unreachable servers have are lost"
     } else if shard.servers().any(is_in_sync) {
         "A copy is in sync, so no write is lost"
     } else {
         "Acknowledged writes that no running server has are lost"
     };
-    format!("To end the outage now, run {command}, which shows its plan first. {risk}.")
+    format!("To end the outage now, {first}run {command}, which shows its plan first. {risk}.")
 }
 
 fn without_replica(deployment: &Deployment) -> String {
     let running = deployment.nodes.iter().find(|node| node.reading().is_some());
+    let lacks_witnesses = deployment.serving().any(|shard| {
+        deployment.lossless(shard).is_some_and(|status| !status.has_witness_majority())
+    });
+    let first = if lacks_witnesses { "recover the other shards, and then " } else { "" };
     match running.filter(|_| deployment.kind == Kind::Cluster) {
         Some(node) => format!(
             "The cluster knows no running replica with its data. If it has forgotten one, add that \
-             with CLUSTER MEET. Otherwise, to end the outage now, run holdfast cluster fix {} \
-             --fix-with-unreachable-masters. All keys of the shard are lost.",
+             with CLUSTER MEET. Otherwise, to end the outage now, {first}run holdfast cluster fix \
+             {} --fix-with-unreachable-masters. All keys of the shard are lost.",
             node.name()
         ),
         None => "No replica is running that could replace it.".into(),
