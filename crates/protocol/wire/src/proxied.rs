@@ -33,8 +33,8 @@ pub const NOT_IN_SYNC: &str = "MASTERDOWN This replica is not in sync with its p
 /// The error of a server that may have missed a change of its users.
 pub const UNVERIFIED_USERS: &str = "LOADING This server cannot verify that its users are current, \
     because it does not reach a majority of its deployment. If the majority is lost for good, \
-    send DEPLOYMENT SETTINGS TRUST from this server's host, as the user that the servers use for \
-    each other";
+    log in to this server's host, authenticate on the client port as masteruser (or as default if \
+    that is not set), and send DEPLOYMENT SETTINGS TRUST";
 
 /// The same error if the password of the servers' own user may have changed too.
 pub const REJECTED_BY_PEERS: &str = "LOADING This server cannot verify that its users are current, \

@@ -12,12 +12,14 @@
 //! | `vote` | who manages while no shard is serving |
 //! | `manager` | when to poll, plan and repeat |
 //! | `settings` | the directives and users that all servers share, and how they change |
+//! | `comparison` | what a server learns from a peer that rejects its credentials |
 //! | `departure` | whether a cluster can do without a node that is stopping |
 //! | `service_watch` | whether the deployment can do without a server that has damaged files |
 //!
 //! Failover does not depend on this crate.
 #![forbid(unsafe_code)]
 
+mod comparison;
 mod declaration;
 mod departure;
 mod link;
@@ -32,6 +34,7 @@ mod service_watch;
 mod settings;
 mod vote;
 
+pub use comparison::{Comparison, Verdict};
 pub use declaration::{Declaration, Shape, check_name, parse_peers};
 pub use departure::{Need, Reliance};
 pub use manager::{Announcement, Manager, Situation, State, Status};

@@ -1,5 +1,6 @@
 //! The connection to one address, with at most one request at a time.
 
+use crate::comparison::{Comparison, Verdict};
 use crate::report::Report;
 use crate::settings::Settings;
 use connector::ConnectAttempt;
@@ -15,6 +16,11 @@ const TIMEOUT: Span = Span::secs(1);
 const ORDER_TIMEOUT: Span = Span::secs(5);
 /// The longest reply. The settings have at most half of this.
 const MAX_REPLY: usize = 1 << 20;
+/// The remedies for rejected credentials.
+const SAME_PASSWORD: &str =
+    "Use the same requirepass on all servers, or set masteruser and masterauth";
+const OUTDATED: &str = "This server has missed a change of its deployment. Stop it if it has been \
+                        replaced, and otherwise correct its masterauth";
 
 /// How a request has ended. An error completes a sentence that begins with the address.
 pub(crate) enum Outcome {
@@ -40,6 +46,8 @@ pub(crate) struct Link {
     credentials: usize,
     /// How many polls in a row have failed because of their credentials.
     rejections: usize,
+    /// The reply to the DEPLOYMENT COMPARE that precedes each poll after a rejection.
+    verdict: Verdict,
     /// The reply to AUTH, if that was an error. The server may need no password.
     auth_error: Option<String>,
     /// This host's address on the last connection.
@@ -58,6 +66,7 @@ enum State {
 struct Request {
     /// What has yet to be sent.
     bytes: Vec<u8>,
+    awaits_verdict: bool,
     awaits_auth: bool,
     purpose: Purpose,
     deadline: Instant,
@@ -71,6 +80,15 @@ impl Link {
     /// Whether the peer has rejected each of these credentials in the latest polls.
     pub(crate) fn rejects_all(&self, options: &LinkOptions) -> bool {
         self.rejections >= options.credentials.len().max(1)
+    }
+
+    /// What a peer that rejects this server knows about it; `None` until it has been asked.
+    pub(crate) fn verdict(&self) -> Option<Verdict> {
+        match self.rejections {
+            0 => Some(Verdict::Unknown),
+            1 => None,
+            _ => Some(self.verdict),
+        }
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
@@ -94,12 +112,17 @@ impl Link {
     /// Asks for a report, over a new connection with this token if necessary.
     pub(crate) fn poll(
         &mut self,
-        words: &[String],
+        (words, comparison): (&[String], Option<Comparison>),
         (address, options, token): (&Address, &LinkOptions, Token),
         now: Instant,
         out: &mut Out,
     ) {
         let (mut bytes, mut awaits_auth) = (Vec::new(), false);
+        let comparison = comparison.filter(|_| self.rejections > 0);
+        match comparison {
+            Some(comparison) => encode(&comparison.words().each_ref(), &mut bytes),
+            None => self.verdict = Verdict::Unknown,
+        }
         if let State::Closed = self.state {
             let LinkOptions { tls, source, credentials } = options;
             let attempt = ConnectAttempt::begin_with(&address.target(), *source, *tls, token, out);
@@ -111,8 +134,9 @@ impl Link {
             }
         }
         encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
+        let (awaits_verdict, purpose) = (comparison.is_some(), Purpose::Report);
         self.request =
-            Some(Request { bytes, awaits_auth, purpose: Purpose::Report, deadline: now + TIMEOUT });
+            Some(Request { bytes, awaits_verdict, awaits_auth, purpose, deadline: now + TIMEOUT });
         self.flush(out);
     }
 
@@ -129,7 +153,13 @@ impl Link {
             let timeout = if purpose == Purpose::Order { ORDER_TIMEOUT } else { TIMEOUT };
             let (mut bytes, deadline) = (Vec::new(), now + timeout);
             encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
-            self.request = Some(Request { bytes, awaits_auth: false, purpose, deadline });
+            self.request = Some(Request {
+                bytes,
+                awaits_verdict: false,
+                awaits_auth: false,
+                purpose,
+                deadline,
+            });
             self.flush(out);
         }
         is_ready
@@ -184,6 +214,10 @@ impl Link {
         let mut taken = 0;
         let outcome = loop {
             match (decode(&bytes[taken..]), &mut self.request) {
+                (Ok(Some((reply, len))), Some(request)) if request.awaits_verdict => {
+                    (taken, request.awaits_verdict) = (taken + len, false);
+                    self.verdict = Verdict::parse(reply.as_bytes().unwrap_or_default());
+                }
                 (Ok(Some((reply, len))), Some(request)) if request.awaits_auth => {
                     (taken, request.awaits_auth) = (taken + len, false);
                     self.auth_error = error_text(&reply);
@@ -225,10 +259,9 @@ impl Link {
             (None, Some(error)) if error.starts_with("NOAUTH") || error.starts_with("NOPERM") => {
                 self.credentials += 1;
                 let cause = self.auth_error.take().unwrap_or(error);
-                let why = format!(
-                    "rejects this server's credentials ({cause}). Use the same requirepass on all \
-                     servers, or set masteruser and masterauth"
-                );
+                let remedy =
+                    if self.verdict == Verdict::Unknown { SAME_PASSWORD } else { OUTDATED };
+                let why = format!("rejects this server's credentials ({cause}). {remedy}");
                 let outcome = self.fail(why, out);
                 self.rejections = rejections + 1;
                 return outcome;

@@ -8,6 +8,7 @@ mod pollers;
 
 pub use announcement::{Announcement, State, Status};
 
+use crate::comparison::{Comparison, Verdict};
 use crate::declaration::Declaration;
 use crate::departure::Reliance;
 use crate::observation::{ClusterNode, Observation};
@@ -185,7 +186,8 @@ impl Manager {
             self.is_confirmed = true;
         }
         let is_covered =
-            own.settings.zip(sender.settings).is_some_and(|(own, its)| own.covers(its));
+            own.settings.zip(sender.settings).is_some_and(|(own, its)| own.covers(its))
+                && !self.has_verdict(Verdict::Outdated);
         if let Some(left) = announcement.trusted_until.checked_sub(own.clock).filter(|_| is_covered)
         {
             let until = now + Span::millis(left.min(TRUST_TIME.as_millis()));
@@ -258,6 +260,11 @@ impl Manager {
     /// Whether a peer rejects all credentials of this server, which may thus have been revoked.
     pub fn is_rejected(&self) -> bool {
         self.peers.reject_credentials()
+    }
+
+    /// Whether a peer that rejects its credentials has replied with this verdict.
+    pub fn has_verdict(&self, verdict: Verdict) -> bool {
+        self.peers.verdicts().any(|own| own == Some(verdict))
     }
 
     /// The members, for decisions about the settings.
@@ -344,13 +351,22 @@ impl Manager {
             let next = self.plan(situation, now);
             begun = self.carry_out(next, now, out);
         }
-        let verified_at = self.quorum(own, situation.cluster, now).verified_at();
-        self.trusted_until = self.trusted_until.max(verified_at.map(|at| at + TRUST_TIME));
+        self.verify_users(situation, now);
         self.urgent_since = situation.is_urgent.then(|| self.urgent_since.unwrap_or(now));
         let period = self.poll_period(has_manager, now);
         self.poll(situation, period, now, out);
         self.log_problem(now, out);
         begun
+    }
+
+    /// Extends the trust in this server's users, unless its majority may consist of former servers.
+    fn verify_users(&mut self, situation: Situation<'_>, now: Instant) {
+        if self.has_verdict(Verdict::Outdated) {
+            self.trusted_until = self.trusted_until.min(Some(now));
+        } else if self.peers.verdicts().all(|verdict| verdict == Some(Verdict::Unknown)) {
+            let verified_at = self.quorum(situation.own, situation.cluster, now).verified_at();
+            self.trusted_until = self.trusted_until.max(verified_at.map(|at| at + TRUST_TIME));
+        }
     }
 
     fn stop_surveying(&mut self, now: Instant, out: &mut Out) {
@@ -510,6 +526,7 @@ impl Manager {
             words.extend(pollers::Pollers::option(own));
             words
         };
+        self.peers.comparison = Comparison::of(own);
         if let Some(result) = self.peers.advance(period, request, now, out) {
             self.on_order_result(result, now);
         }

@@ -1,5 +1,6 @@
 //! The survey: resolves `deployment-peers`, and polls every address for its report.
 
+use crate::comparison::{Comparison, Verdict};
 use crate::declaration::MAX_PEERS;
 use crate::link::{Link, Outcome, Purpose};
 use crate::report::Report;
@@ -25,6 +26,8 @@ pub(crate) struct Peers {
     /// No report from before this time is current.
     outdated_at: Instant,
     local_ip: Option<IpAddr>,
+    /// What this server asks a peer that rejects its credentials, if it is a member.
+    pub(crate) comparison: Option<Comparison>,
 }
 
 /// An entry of `deployment-peers`.
@@ -116,6 +119,11 @@ impl Peers {
     /// Whether a peer rejects all credentials of this server.
     pub(crate) fn reject_credentials(&self) -> bool {
         self.peers.values().any(|peer| peer.link.rejects_all(&self.options))
+    }
+
+    /// See [`Link::verdict`].
+    pub(crate) fn verdicts(&self) -> impl Iterator<Item = Option<Verdict>> {
+        self.peers.values().map(|peer| peer.link.verdict())
     }
 
     /// This host's address on the connections, preferably not a loopback address.
@@ -230,7 +238,7 @@ impl Peers {
                 self.tokens += 1;
                 let to = (address, &self.options, Token(TOKENS | self.tokens));
                 let words = request(peer);
-                peer.link.poll(&words, to, now, out);
+                peer.link.poll((&words, self.comparison), to, now, out);
                 peer.asked = Some(now);
             } else {
                 let outcome = peer.link.fail("does not answer".into(), out);

@@ -19,7 +19,7 @@ fn write_until(port: u16, is_done: impl Fn() -> bool) -> Vec<String> {
 
 impl Deployment {
     /// Kills the other servers so that none reacts to the end of another, and returns them.
-    fn kill_all_but(&mut self, survivors: &[usize]) -> Vec<usize> {
+    pub(super) fn kill_all_but(&mut self, survivors: &[usize]) -> Vec<usize> {
         let others =
             Vec::from_iter((0..self.servers.len()).filter(|index| !survivors.contains(index)));
         for index in &others {
@@ -40,7 +40,7 @@ impl Deployment {
 
     /// Runs a tool on a server until its output, which is returned, has this text.
     #[track_caller]
-    fn expect_tool(&self, line: &str, index: usize, text: &str) -> String {
+    pub(super) fn expect_tool(&self, line: &str, index: usize, text: &str) -> String {
         let line = format!("{line} 127.0.0.1:{}", self.servers[index].port);
         retry(&format!("'{text}' in the output of {line}"), TIMEOUT, || {
             let output = Outcome::of(&mut tool(&Vec::from_iter(line.split(' ')))).text();
@@ -148,6 +148,7 @@ fn in_protected_mode_a_recovery_waits_until_every_survivor_is_trusted() {
     for port in ports {
         wait_until("the user is in doubt", || query(port, "CONFIG GET dir").is_err());
     }
+    cluster.expect_tool("doctor", survivors[0], "TRUST");
     for port in ports {
         let refusal = cluster.expect_tool(RECOVER, survivors[0], "DEPLOYMENT SETTINGS TRUST");
         assert!(refusal.contains(&format!(":{port}")), "{refusal}");

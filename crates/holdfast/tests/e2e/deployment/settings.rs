@@ -58,7 +58,8 @@ impl Deployment {
     /// Suspends a replica, and lists a new server in its place. Returns the replica.
     fn replace_suspended_replica(&mut self) -> Server {
         let index = self.with_role("replica")[0];
-        self.add("");
+        let next = self.servers.last().expect("a server").port + 1;
+        self.servers.push(self.options(next, "").start());
         let removed = self.servers.remove(index);
         removed.process.signal(Signal::STOP);
         let address = |server: &Server| format!("127.0.0.1:{}", server.port);
@@ -209,7 +210,8 @@ fn a_removed_server_that_returns_does_not_accept_the_servers_former_password() {
     wait_until("its peers have rejected it", || {
         query(removed.port, "GET card").is_err_and(|why| why.to_string().contains("a peer rejects"))
     });
-    let mut client = connect(removed.port);
+    let mut client = Client::from_stream(connect_from_other_host(removed.port));
+    client.ok(&format!("AUTH {PASSWORD}"));
     for line in ["KEYS *", "DEPLOYMENT SETTINGS TRUST", "CONFIG SET masterauth a maxmemory 1"] {
         assert!(client.line(line).contains("cannot verify"), "{line}");
     }
@@ -254,6 +256,69 @@ fn in_protected_mode_a_removed_server_without_peers_does_not_accept_the_former_p
     assert!(operator.line("GET card").contains("cannot verify"));
     operator.ok("DEPLOYMENT SETTINGS TRUST");
     assert_eq!(remote.line("GET card"), "4111");
+}
+
+#[test]
+fn two_removed_servers_that_return_together_do_not_accept_the_former_password() {
+    let mut set = Deployment::start(3, &format!("appendonly yes\nappendfsync always\n{PATIENT}"));
+    expect(set.proxy(0), "SET card 4111", "OK");
+    let mut removed = [(); 2].map(|()| {
+        let mut removed = set.replace_suspended_replica();
+        removed.process.kill();
+        removed
+    });
+    set.add_new_password();
+    connect(set.proxy(0)).repeat_until("CONFIG SET requirepass new", "+OK");
+    // The first one lists the second, and so has a majority of its peers.
+    for server in &mut removed {
+        server.respawn().unwrap();
+    }
+    let port = removed[0].port;
+    expect(port, "INFO deployment", &format!("port={}", removed[1].port));
+    expect(port, "INFO deployment", "has missed a change");
+    let mut operator = connect(port);
+    assert!(operator.line("CONFIG GET port").contains("a peer rejects"));
+    operator.ok("DEPLOYMENT SETTINGS TRUST");
+    assert_eq!(operator.line("CONFIG GET port"), format!("[port {port}]"));
+}
+
+#[test]
+fn servers_that_were_given_up_are_superseded_although_the_password_has_changed() {
+    let mut set = Deployment::start(3, "appendonly yes\nappendfsync always");
+    expect(set.proxy(0), "SET card 4111", "OK");
+    let survivor = set.with_role("replica")[0];
+    let lost = set.kill_all_but(&[survivor]);
+    set.expect_tool("lossless recover --witnesses-lost --yes", survivor, "is served by");
+    expect(set.servers[survivor].port, "CONFIG SET requirepass new", "OK");
+    for index in &lost {
+        set.servers[*index].respawn().unwrap();
+    }
+    for index in lost {
+        let port = set.servers[index].port;
+        expect(port, "INFO replication", "lossless_superseded:recovery");
+        assert!(query(port, "SET card 0").is_err());
+        let report = doctor(port);
+        assert!(
+            report.contains("Do not recover") && !report.contains("--witnesses-lost"),
+            "{report}"
+        );
+    }
+}
+
+#[test]
+fn a_peer_with_a_mistyped_password_does_not_stop_the_others() {
+    let set = Deployment::start(3, &format!("deployment-protected-mode yes\n{PATIENT}"));
+    let (primary, wrong) = (set.primary(), set.with_role("replica")[0]);
+    let port = set.servers[primary].port;
+    connect(set.servers[wrong].port).lines(&[
+        &format!("CONFIG SET masterauth {PASSWORD} requirepass typo"),
+        "CLIENT KILL TYPE normal",
+    ]);
+    expect(port, "INFO deployment", "rejects this server's credentials");
+    // A revocation takes longer than the primary trusts its users without a comparison.
+    expect(set.proxy(primary), "ACL SETUSER app on >pw", "OK");
+    expect(set.proxy(primary), "ACL DELUSER app", "");
+    expect(port, "SET a 1", "OK");
 }
 
 #[test]

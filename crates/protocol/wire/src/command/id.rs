@@ -301,6 +301,7 @@ pub enum CommandId {
     Dbsize,
     Debug,
     Deployment,
+    DeploymentCompare,
     DeploymentHelp,
     DeploymentLogin,
     DeploymentMerge,

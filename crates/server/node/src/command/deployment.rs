@@ -1,4 +1,4 @@
-//! DEPLOYMENT REPORT and DEPLOYMENT ORDER.
+//! DEPLOYMENT REPORT, COMPARE and ORDER.
 
 use crate::clustering::ClusterState;
 use crate::lossless_mode::Goal;
@@ -9,7 +9,7 @@ use authority::discard::{Proof, Release};
 use authority::mode::ModeChange;
 use cluster::NodeId;
 use cluster::message::FailoverCause;
-use deployment::{Announcement, ORDER_LIFETIME, Order, Reliance};
+use deployment::{Announcement, Comparison, ORDER_LIFETIME, Order, Reliance};
 use lossless::{Address, Membership, Motive};
 use machine::{Level, Now, Out};
 use session::Session;
@@ -55,6 +55,21 @@ impl Node {
                 self.proxy_route.hold(cx.out);
             }
         }
+    }
+
+    /// `DEPLOYMENT COMPARE deployment-id version`. It needs no password.
+    pub(super) fn deployment_compare(
+        &self,
+        words: &[&[u8]],
+        session: &Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let Some(comparison) = Comparison::parse(words) else {
+            return answer(Err("ERR syntax error"), session, cx);
+        };
+        let is_verified = self.manager.is_verified(cx.now.mono);
+        let verdict = comparison.verdict(&self.own_report(cx.now), is_verified);
+        Reply::new(cx.buffer, session.protocol).bulk(verdict.name().as_bytes());
     }
 
     /// `DEPLOYMENT ORDER clock argument ...`.

@@ -35,6 +35,7 @@ impl Node {
     ) {
         let result = match id {
             CommandId::DeploymentReport => return self.deployment_report(words, session, cx),
+            CommandId::DeploymentCompare => return self.deployment_compare(words, session, cx),
             CommandId::DeploymentOrder => return self.deployment_order(words, session, cx),
             CommandId::DeploymentReplies => return self.reply_log_command(words, session, cx),
             CommandId::DeploymentProxied if is_tunnel_request(words) => {

@@ -12,7 +12,7 @@ use crate::node::Node;
 use authority::mode::{ModeChange, Requirement, Supersession};
 use cluster::message::ToCluster;
 use cluster::{NodeId, NodeView};
-use deployment::{ClusterNode, Manager, Report, Situation};
+use deployment::{ClusterNode, Manager, Report, Situation, Verdict};
 use lossless::{Address, DeploymentId, Membership};
 use machine::{Event, Instant, Level, Now, Out};
 use session::event_log::Entry;
@@ -174,7 +174,8 @@ impl Node {
         }
         let polled = self.manager.reports().map(|(_, report)| report);
         let peers = polled.chain(self.manager.announced(now.mono));
-        let is_superseded = peers.clone().any(|peer| peer.supersedes(own));
+        let is_superseded = peers.clone().any(|peer| peer.supersedes(own))
+            || self.manager.has_verdict(Verdict::Superseded);
         // The witnesses find the clone of a server that is in a shard. A spare contacts none.
         let is_original =
             |peer: &Report| peer.node == own.node && peer.run != own.run && peer.clock > own.clock;

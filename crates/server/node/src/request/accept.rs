@@ -97,7 +97,7 @@ impl Node {
         let has_room = self.admitted_sessions() <= self.config.admission.capacity();
         if has_room || is_of_server && session.is_authenticated() {
             session.set_closed(gate::PROVISIONAL, false);
-        } else if matches!(spec.id, Id::Auth | Id::Ping) {
+        } else if matches!(spec.id, Id::Auth | Id::Ping | Id::DeploymentCompare) {
             self.provisional.push_back(session.id);
         } else {
             session.closing = true;

@@ -44,6 +44,7 @@ fn is_diagnostic(spec: &Command, args: &[&[u8]]) -> bool {
     use CommandId as Id;
     matches!(spec.id, Id::Auth | Id::Hello | Id::Reset | Id::Quit | Id::Ping | Id::Info | Id::Role)
         || matches!(spec.id, Id::DeploymentReport | Id::DeploymentMerge | Id::DeploymentProxied)
+        || spec.id == Id::DeploymentCompare
         || spec.id == Id::Replconf && lossless::is_witness_request(args)
 }
 
@@ -76,7 +77,7 @@ fn is_trust(spec: &Command, args: &[&[u8]]) -> bool {
 }
 
 /// Whether a client runs on this server's host. A proxy on this host may have clients anywhere.
-/// Not every loopback address counts, because a service mesh forwards clients from 127.0.0.6.
+/// Not every loopback address counts, because Istio forwards remote clients from 127.0.0.6.
 fn is_on_this_host(session: &Session) -> bool {
     let is_local = match &session.peer {
         Peer::Tcp { remote, local } => {
@@ -140,12 +141,12 @@ impl Node {
         spec: &Command,
         args: &[&[u8]],
     ) -> bool {
-        let is_operator =
-            session.modes.is_own_user && (!self.is_protected() || is_on_this_host(session));
+        let is_operator = session.modes.is_own_user && is_on_this_host(session);
+        let may_repair = is_operator || session.modes.is_own_user && !self.is_protected();
         let is_allowed = is_diagnostic(spec, args)
             || is_discovery(spec) && !self.shared.may_override_users()
-            || is_operator && is_repair(spec, args)
-            || is_operator && is_trust(spec, args) && !self.is_rejected_member();
+            || may_repair && is_repair(spec, args)
+            || is_operator && is_trust(spec, args);
         !is_allowed
     }
 

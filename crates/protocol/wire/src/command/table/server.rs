@@ -15,7 +15,7 @@ const HANDSHAKE: u32 = NOSCRIPT | NO_MULTI | LOADING | STALE | ALLOW_BUSY;
 /// A proxy sends this command as any user. The command itself requires authentication.
 const REPLY_LOG: u32 = NOSCRIPT | NO_MULTI | NO_AUTH | MAY_REPLICATE | SKIP_MONITOR;
 
-pub(super) static ROWS: [Command; 106] = [
+pub(super) static ROWS: [Command; 107] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE).about("6.0.0", "", "Commands about access rules."),
     command(Id::AclCat, "cat", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Lists the command categories, or the commands of one.")
@@ -156,6 +156,9 @@ pub(super) static ROWS: [Command; 106] = [
         "",
         "Commands of a deployment that manages itself.",
     ),
+    command(Id::DeploymentCompare, "compare", 4, HANDSHAKE | NO_AUTH | SKIP_MONITOR, NONE)
+        .about("7.2.4", "O(N)", "Tells a server that cannot authenticate whether it is outdated.")
+        .within(Id::Deployment),
     command(Id::DeploymentHelp, "help", 2, LOADING | STALE, NONE)
         .about("7.2.4", "O(1)", "Describes the subcommands.")
         .within(Id::Deployment),

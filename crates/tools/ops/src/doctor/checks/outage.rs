@@ -3,7 +3,7 @@
 use survey::{Deployment, Kind, Node, Shard};
 
 const ASYNCHRONOUS: &str = "Writes that the replica has not received are lost";
-const SUPERSEDED: &str = "A recovery has replaced servers of this shard. Do not recover those \
+const SUPERSEDED: &str = "A recovery has replaced the servers of this shard. Do not recover them \
                           again: run doctor with the address of a recovered server.";
 const TRUST: &str = "send each running server DEPLOYMENT SETTINGS TRUST from its own host, and ";
 
@@ -53,14 +53,11 @@ pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
 
 /// The remedy for a lossless shard that has no serving primary.
 pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
-    let mut nodes =
-        shard.sentinels.iter().copied().chain(shard.servers()).map(|node| &deployment.nodes[node]);
-    let has_field = |node: &usize, name| {
-        deployment.nodes[*node].reading().is_some_and(|own| own.info.field(name).is_some())
-    };
-    if shard.servers().any(|node| has_field(&node, "lossless_superseded")) {
+    if is_superseded(deployment, shard) {
         return SUPERSEDED.into();
     }
+    let mut nodes =
+        shard.sentinels.iter().copied().chain(shard.servers()).map(|node| &deployment.nodes[node]);
     let seed = nodes.find(|node| node.reading().is_some());
     let mut command =
         format!("holdfast lossless recover {}", seed.map_or_else(String::new, |node| node.name()));
@@ -80,6 +77,13 @@ pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
         "Acknowledged writes that no running server has are lost"
     };
     format!("To end the outage now, {first}run {command}, which shows its plan first. {risk}.")
+}
+
+/// Whether a recovery has given up all running servers of the shard.
+fn is_superseded(deployment: &Deployment, shard: &Shard) -> bool {
+    let readings = shard.servers().filter_map(|node| deployment.nodes[node].reading());
+    let mut causes = readings.map(|reading| reading.info.field("lossless_superseded")).peekable();
+    causes.peek().is_some() && causes.all(|cause| cause.is_some_and(|cause| cause != "duplicate"))
 }
 
 fn without_replica(deployment: &Deployment) -> String {
