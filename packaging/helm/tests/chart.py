@@ -185,14 +185,14 @@ def dependency() -> None:
             entries = [{"name": "holdfast", "version": "*", "alias": it, "condition": f"{it}.enabled"} for it in aliases]
             Path(parent, "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": entries}))
 
-        first, second = Release("parent", "shards=1"), Release("parent", "enabled=true", app="jobs")
+        first, second = Release("parent", "shards=1,image.tag=old"), Release("parent", "enabled=true", app="jobs")
         for release, alias in (first, "cache"), (second, "jobs"):
             release.chart, release.values = parent, ",".join(f"{alias}.{it}" for it in release.values.split(","))
         depend_on(f"{sys.argv[1]}/old-chart", "cache")
         with installed(first):
             depend_on(CHART, "cache", "jobs")
             assert "nameOverride" in attempt(*first.command(second.values)).stderr
-            values = f"{second.values},cache.nameOverride=holdfast,jobs.nameOverride=jobs"
+            values = f"{second.values},cache.image.tag=,cache.nameOverride=holdfast,jobs.nameOverride=jobs"
             go_through(first, [("a second alias", PLANNED, lambda it: it.apply(values))])
             second.settle()
             assert second.connect().dbsize() == 0
