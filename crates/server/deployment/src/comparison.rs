@@ -2,13 +2,15 @@
 //!
 //! Former servers that return together may have a majority among themselves. If the password has
 //! changed meanwhile, they can read no report from which they would learn that they are outdated.
-//! A rejection alone proves nothing: the peer may be a stranger, or have a mistyped password.
+//! A rejection alone proves nothing: the peer may belong to another deployment, or have a mistyped
+//! password.
 
 use crate::report::Report;
 use lossless::DeploymentId;
 use wire::number::parse_u64;
 
-/// What the sender has. The ID is random, so a stranger learns nothing by asking.
+/// The sender's deployment ID and settings version. The ID is random, so a client that does not
+/// know it learns nothing from the reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Comparison {
     deployment: DeploymentId,
