@@ -159,6 +159,17 @@ impl ClientLimits {
         }
     }
 
+    /// Closes the replicas that have reached the hard limit. Between two periodic checks, a fast
+    /// writer can add more than 100 MB to the replication stream.
+    pub(crate) fn check_replicas(&mut self, clients: &mut LimitContext<'_>, out: &mut Out) {
+        let hard = clients.limit(ClientType::Replica).hard;
+        for (conn, _) in clients.replica_links.replicas().iter() {
+            if hard > 0 && clients.output(conn, ClientType::Replica, out) >= hard {
+                self.overflow(conn, clients.sessions, out);
+            }
+        }
+    }
+
     fn overflow(&mut self, conn: ConnId, sessions: &mut Sessions, out: &mut Out) {
         let Some(session) = sessions.get(conn).filter(|session| !session.closing) else { return };
         out.log(

@@ -168,6 +168,7 @@ impl Node {
         self.answer_waits(now, out);
         self.stream.emit_messages();
         self.statistics.traffic.repl_output += self.replica_links.feed(&mut self.stream, out);
+        self.check_replica_output(out);
     }
 
     /// On a primary, appends a PING to the replication stream when one is due.

@@ -220,6 +220,15 @@ impl Node {
         limits.check_output(conn, &mut clients, out);
     }
 
+    /// Checks the hard output buffer limit of the replicas, after they have been fed.
+    #[inline]
+    pub(crate) fn check_replica_output(&mut self, out: &mut Out) {
+        if !self.replica_links.replicas().is_empty() {
+            let (limits, mut clients) = self.limited();
+            limits.check_replicas(&mut clients, out);
+        }
+    }
+
     #[inline]
     fn limits_client_memory(&self) -> bool {
         self.config.clients.max_memory.bytes(self.config.memory.limit) != 0

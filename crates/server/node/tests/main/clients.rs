@@ -46,11 +46,13 @@ fn a_replica_over_its_output_buffer_limit_is_disconnected() {
     });
     d.world.link(d.hosts[0], d.hosts[1]).bandwidth = Some(10 << 10);
     let value = "v".repeat(100_000);
-    for n in 0..70 {
-        d.ask(0, &format!("SET k{n} {value}"));
+    let mut writes = 0;
+    while writes < 70 && d.logged(0, "for overcoming of output buffer limits") == 0 {
+        d.ask(0, &format!("SET k{writes} {value}"));
+        writes += 1;
     }
-    d.world.run_for(Span::secs(1));
-    assert_eq!(d.logged(0, "for overcoming of output buffer limits"), 1);
+    // The socket takes 1 MiB. The write that then reaches the limit is the last.
+    assert_eq!(writes, (5_usize << 20).div_ceil(value.len()));
 }
 
 #[test]
