@@ -3,6 +3,7 @@
 
 use crate::reply::Reply;
 use crate::value::Value;
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -33,13 +34,26 @@ pub const NOT_IN_SYNC: &str = "MASTERDOWN This replica is not in sync with its p
 /// The error of a server that may have missed a change of its users.
 pub const UNVERIFIED_USERS: &str = "LOADING This server cannot verify that its users are current, \
     because it does not reach a majority of its deployment. If the majority is lost for good, \
-    log in to this server's host, authenticate on the client port as masteruser (or as default if \
-    that is not set), and send DEPLOYMENT SETTINGS TRUST";
+    run 'holdfast lossless trust HOST:PORT' on this server's host";
 
 /// The same error if the password of the servers' own user may have changed too.
 pub const REJECTED_BY_PEERS: &str = "LOADING This server cannot verify that its users are current, \
     because a peer rejects its credentials. INFO deployment names that peer. Correct masterauth, \
     or stop this server if it has been removed from its deployment";
+
+/// The error of DEPLOYMENT SETTINGS TRUST without the right code. The path of a file follows.
+pub const TRUST_NEEDS_CODE: &str = "ERR TRUST needs proof of access to this server's host. Run \
+    'holdfast lossless trust HOST:PORT' there, or append the code in the last line of ";
+
+/// The name of the file with that code.
+pub fn trust_file_name(port: u16) -> String {
+    format!("trust-{port}.code")
+}
+
+/// Whether a file has such a name.
+pub fn is_trust_file_name(name: &str) -> bool {
+    name.strip_prefix("trust-").and_then(|rest| rest.strip_suffix(".code")).is_some()
+}
 
 /// Ends a redirect or transient error with which a cluster node rejects a script, on a connection
 /// that has a reply log. The same error without this suffix is the script's own.

@@ -1,4 +1,4 @@
-//! DEPLOYMENT COMPARE, which a server sends to a peer that has rejected its credentials.
+//! DEPLOYMENT COMPARE, by which a server learns from a peer that rejects its credentials.
 //!
 //! Former servers that return together may have a majority among themselves. If the password has
 //! changed meanwhile, they can read no report from which they would learn that they are outdated.
@@ -6,101 +6,173 @@
 //! password.
 
 use crate::report::Report;
+use crate::settings::{Stamp, Version};
 use lossless::DeploymentId;
-use wire::number::parse_u64;
+use std::fmt;
 
-/// The sender's deployment ID and settings version. The ID is random, so a client that does not
-/// know it learns nothing from the reply.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Comparison {
-    deployment: DeploymentId,
-    /// The number of the version of its settings.
-    version: u64,
-}
-
-/// What the recipient knows about the sender.
+/// What a server knows about a deployment ID. The ID is random, so a client that does not know it
+/// learns nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Verdict {
-    /// Nothing that concerns it.
+    /// Nothing.
     #[default]
     Unknown,
-    /// Its deployment has later settings, which may have revoked a password.
-    Outdated,
-    /// A recovery has given its deployment another ID.
+    /// It is a member of that deployment, and has this version of the settings.
+    Member(Version),
+    /// A recovery has given that deployment another ID.
     Superseded,
 }
 
-impl Comparison {
-    pub(crate) fn of(own: &Report) -> Option<Self> {
-        let version = own.settings.unwrap_or_default().version.number;
-        Some(Comparison { deployment: own.deployment?, version })
-    }
-
-    pub(crate) fn words(self) -> [String; 4] {
-        let Comparison { deployment, version } = self;
-        ["DEPLOYMENT".into(), "COMPARE".into(), deployment.to_string(), version.to_string()]
-    }
-
-    /// Reads the arguments of the command.
-    pub fn parse(words: &[&[u8]]) -> Option<Self> {
-        let [deployment, version] = words else { return None };
-        let deployment = DeploymentId::parse(str::from_utf8(deployment).ok()?)?;
-        Some(Comparison { deployment, version: parse_u64(version)? })
-    }
-
-    /// The reply of the server with this report. Its settings count only if a majority has
-    /// verified them, so that a server that is cut off cannot stop the others.
-    pub fn verdict(self, own: &Report, is_verified: bool) -> Verdict {
-        let is_later = |own: Self| own.deployment == self.deployment && own.version > self.version;
-        if own.former_ids.contains(&self.deployment) {
+impl Verdict {
+    /// The reply of the server with this report.
+    pub fn of(own: &Report, deployment: DeploymentId) -> Self {
+        if own.former_ids.contains(&deployment) {
             Verdict::Superseded
-        } else if is_verified && Comparison::of(own).is_some_and(is_later) {
-            Verdict::Outdated
+        } else if own.deployment == Some(deployment) {
+            Verdict::Member(own.settings.unwrap_or_default().version)
         } else {
             Verdict::Unknown
         }
     }
+
+    /// Reads the reply. A peer that replies with an error tells as little as one that is down.
+    pub(crate) fn parse(reply: &[u8]) -> Self {
+        match str::from_utf8(reply) {
+            Ok("superseded") => Verdict::Superseded,
+            text => text.ok().and_then(Version::parse).map_or(Verdict::Unknown, Verdict::Member),
+        }
+    }
 }
 
-impl Verdict {
-    /// The text of the reply.
-    pub fn name(self) -> &'static str {
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Verdict::Unknown => "unknown",
-            Verdict::Outdated => "outdated",
-            Verdict::Superseded => "superseded",
+            Verdict::Unknown => f.write_str("unknown"),
+            Verdict::Member(version) => version.fmt(f),
+            Verdict::Superseded => f.write_str("superseded"),
+        }
+    }
+}
+
+/// What the verdicts have proved about this server. It stays true when their senders are gone.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    deployment: Option<DeploymentId>,
+    settings: Stamp,
+    /// The latest version that a peer has, and this server has missed.
+    missed: Option<Version>,
+    is_superseded: bool,
+}
+
+impl Findings {
+    /// The deployment ID to ask the peers about.
+    pub(crate) fn deployment(&self) -> Option<DeploymentId> {
+        self.deployment
+    }
+
+    pub(crate) fn is_superseded(&self) -> bool {
+        self.is_superseded
+    }
+
+    /// Whether this server has missed a change, which may have revoked a password.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.is_superseded || self.missed.is_some()
+    }
+
+    /// Drops what no longer applies to the server with this report.
+    pub(crate) fn update(&mut self, own: &Report) {
+        if self.deployment != own.deployment {
+            *self = Findings { deployment: own.deployment, ..Findings::default() };
+        }
+        self.settings = own.settings.unwrap_or_default();
+        self.missed = self.missed.filter(|version| self.has_missed(*version));
+    }
+
+    /// Records a peer's verdict on a deployment ID.
+    pub(crate) fn record(&mut self, deployment: DeploymentId, verdict: Verdict) {
+        match verdict {
+            _ if self.deployment != Some(deployment) => {}
+            Verdict::Superseded => self.is_superseded = true,
+            Verdict::Member(version) if self.has_missed(version) => {
+                self.missed = self.missed.max(Some(version));
+            }
+            Verdict::Member(_) | Verdict::Unknown => {}
         }
     }
 
-    pub(crate) fn parse(reply: &[u8]) -> Self {
-        let mut known = [Verdict::Outdated, Verdict::Superseded].into_iter();
-        known.find(|verdict| verdict.name().as_bytes() == reply).unwrap_or_default()
+    /// A version that this server has reserved may exist only on a peer that then fails, so
+    /// waiting for it could stop a healthy majority. A removed server has no such reservation.
+    fn has_missed(&self, version: Version) -> bool {
+        version != self.settings.reserved
+            && !self.settings.covers(Stamp { reserved: version, version })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::{Stamp, Version};
+
+    const ID: DeploymentId = DeploymentId(2);
+
+    fn version(number: u64) -> Version {
+        Version { number, nonce: 7 }
+    }
+
+    fn member(number: u64, reserved: Version) -> Report {
+        Report {
+            deployment: Some(ID),
+            former_ids: vec![DeploymentId(1)],
+            settings: Some(Stamp { reserved, version: version(number) }),
+            ..Report::default()
+        }
+    }
+
+    fn findings(own: &Report, verdict: Verdict) -> Findings {
+        let mut findings = Findings::default();
+        findings.update(own);
+        findings.record(ID, verdict);
+        findings
+    }
 
     #[test]
-    fn only_a_successor_or_a_verified_member_has_a_verdict() {
-        let version = Version { number: 4, nonce: 0 };
-        let own = Report {
-            deployment: Some(DeploymentId(2)),
-            former_ids: vec![DeploymentId(1)],
-            settings: Some(Stamp { reserved: version, version }),
-            ..Report::default()
-        };
-        for (id, version, is_verified, expected) in [
-            (1, 9, false, Verdict::Superseded),
-            (2, 3, true, Verdict::Outdated),
-            (2, 3, false, Verdict::Unknown),
-            (2, 4, true, Verdict::Unknown),
-            (3, 0, true, Verdict::Unknown),
-        ] {
-            let comparison = Comparison { deployment: DeploymentId(id), version };
-            assert_eq!(comparison.verdict(&own, is_verified), expected, "{comparison:?}");
+    fn only_a_member_or_a_successor_has_a_verdict() {
+        for (id, expected) in
+            [(1, Verdict::Superseded), (2, Verdict::Member(version(4))), (3, Verdict::Unknown)]
+        {
+            let reply = Verdict::of(&member(4, version(5)), DeploymentId(id)).to_string();
+            assert_eq!(Verdict::parse(reply.as_bytes()), expected);
         }
+    }
+
+    #[test]
+    fn a_server_stays_outdated_until_it_has_the_version() {
+        let mut findings = findings(&member(2, version(2)), Verdict::Member(version(4)));
+        findings.record(ID, Verdict::Unknown);
+        findings.record(ID, Verdict::Member(version(3)));
+        // Changes that fail while a server is cut off raise its reservation.
+        for own in [member(3, version(3)), member(3, Version { number: 9, nonce: 1 })] {
+            findings.update(&own);
+            assert!(findings.is_outdated());
+        }
+        findings.update(&member(4, version(4)));
+        assert!(!findings.is_outdated());
+    }
+
+    #[test]
+    fn a_version_that_the_server_has_reserved_does_not_stop_it() {
+        let verdict = Verdict::Member(version(4));
+        assert!(!findings(&member(3, version(4)), verdict).is_outdated());
+        let mut findings = findings(&member(3, version(3)), verdict);
+        findings.update(&member(3, version(4)));
+        assert!(!findings.is_outdated());
+    }
+
+    #[test]
+    fn a_verdict_applies_only_to_the_id_that_was_asked_about() {
+        let mut findings = findings(&member(1, version(1)), Verdict::Superseded);
+        assert!(findings.is_superseded());
+        findings.update(&Report { deployment: Some(DeploymentId(3)), ..Report::default() });
+        findings.record(ID, Verdict::Superseded);
+        assert!(!findings.is_outdated());
     }
 }

@@ -34,7 +34,7 @@ mod service_watch;
 mod settings;
 mod vote;
 
-pub use comparison::{Comparison, Verdict};
+pub use comparison::Verdict;
 pub use declaration::{Declaration, Shape, check_name, parse_peers};
 pub use departure::{Need, Reliance};
 pub use manager::{Announcement, Manager, Situation, State, Status};

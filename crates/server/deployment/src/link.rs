@@ -1,10 +1,10 @@
 //! The connection to one address, with at most one request at a time.
 
-use crate::comparison::{Comparison, Verdict};
+use crate::comparison::{Findings, Verdict};
 use crate::report::Report;
 use crate::settings::Settings;
 use connector::ConnectAttempt;
-use lossless::{Address, LinkOptions};
+use lossless::{Address, DeploymentId, LinkOptions};
 use machine::{ConnId, Event, Instant, Out, Peer, Span, Token};
 use std::net::IpAddr;
 use wire::request::encode;
@@ -46,8 +46,6 @@ pub(crate) struct Link {
     credentials: usize,
     /// How many polls in a row have failed because of their credentials.
     rejections: usize,
-    /// The reply to the DEPLOYMENT COMPARE that precedes each poll after a rejection.
-    verdict: Verdict,
     /// The reply to AUTH, if that was an error. The server may need no password.
     auth_error: Option<String>,
     /// This host's address on the last connection.
@@ -66,7 +64,8 @@ enum State {
 struct Request {
     /// What has yet to be sent.
     bytes: Vec<u8>,
-    awaits_verdict: bool,
+    /// The subject of the DEPLOYMENT COMPARE that begins a connection, and then its reply.
+    comparison: Option<(DeploymentId, Option<Verdict>)>,
     awaits_auth: bool,
     purpose: Purpose,
     deadline: Instant,
@@ -80,15 +79,6 @@ impl Link {
     /// Whether the peer has rejected each of these credentials in the latest polls.
     pub(crate) fn rejects_all(&self, options: &LinkOptions) -> bool {
         self.rejections >= options.credentials.len().max(1)
-    }
-
-    /// What a peer that rejects this server knows about it; `None` until it has been asked.
-    pub(crate) fn verdict(&self) -> Option<Verdict> {
-        match self.rejections {
-            0 => Some(Verdict::Unknown),
-            1 => None,
-            _ => Some(self.verdict),
-        }
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
@@ -112,16 +102,16 @@ impl Link {
     /// Asks for a report, over a new connection with this token if necessary.
     pub(crate) fn poll(
         &mut self,
-        (words, comparison): (&[String], Option<Comparison>),
+        (words, deployment): (&[String], Option<DeploymentId>),
         (address, options, token): (&Address, &LinkOptions, Token),
         now: Instant,
         out: &mut Out,
     ) {
         let (mut bytes, mut awaits_auth) = (Vec::new(), false);
-        let comparison = comparison.filter(|_| self.rejections > 0);
-        match comparison {
-            Some(comparison) => encode(&comparison.words().each_ref(), &mut bytes),
-            None => self.verdict = Verdict::Unknown,
+        // A rejection closes the connection, so every rejected poll has a verdict.
+        let deployment = deployment.filter(|_| matches!(self.state, State::Closed));
+        if let Some(deployment) = deployment {
+            encode(&["DEPLOYMENT", "COMPARE", &deployment.to_string()], &mut bytes);
         }
         if let State::Closed = self.state {
             let LinkOptions { tls, source, credentials } = options;
@@ -134,9 +124,9 @@ impl Link {
             }
         }
         encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
-        let (awaits_verdict, purpose) = (comparison.is_some(), Purpose::Report);
+        let (comparison, purpose) = (deployment.map(|id| (id, None)), Purpose::Report);
         self.request =
-            Some(Request { bytes, awaits_verdict, awaits_auth, purpose, deadline: now + TIMEOUT });
+            Some(Request { bytes, comparison, awaits_auth, purpose, deadline: now + TIMEOUT });
         self.flush(out);
     }
 
@@ -153,13 +143,8 @@ impl Link {
             let timeout = if purpose == Purpose::Order { ORDER_TIMEOUT } else { TIMEOUT };
             let (mut bytes, deadline) = (Vec::new(), now + timeout);
             encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
-            self.request = Some(Request {
-                bytes,
-                awaits_verdict: false,
-                awaits_auth: false,
-                purpose,
-                deadline,
-            });
+            self.request =
+                Some(Request { bytes, comparison: None, awaits_auth: false, purpose, deadline });
             self.flush(out);
         }
         is_ready
@@ -184,7 +169,12 @@ impl Link {
     }
 
     /// Handles an event of this link.
-    pub(crate) fn handle(&mut self, event: &Event<'_>, out: &mut Out) -> Option<Outcome> {
+    pub(crate) fn handle(
+        &mut self,
+        event: &Event<'_>,
+        findings: &mut Findings,
+        out: &mut Out,
+    ) -> Option<Outcome> {
         match (event, &mut self.state) {
             (Event::Resolved { addresses, .. }, State::Connecting(attempt)) => {
                 let failure = attempt.resolved(addresses, out).err();
@@ -205,18 +195,21 @@ impl Link {
                 self.state = State::Closed;
                 Some(self.fail("has closed the connection".into(), out))
             }
-            (Event::Received { bytes, .. }, _) => self.receive(bytes, out),
+            (Event::Received { bytes, .. }, _) => self.receive(bytes, findings, out),
             _ => None,
         }
     }
 
-    fn receive(&mut self, bytes: &[u8], out: &mut Out) -> Option<Outcome> {
+    fn receive(&mut self, bytes: &[u8], findings: &mut Findings, out: &mut Out) -> Option<Outcome> {
         let mut taken = 0;
         let outcome = loop {
             match (decode(&bytes[taken..]), &mut self.request) {
-                (Ok(Some((reply, len))), Some(request)) if request.awaits_verdict => {
-                    (taken, request.awaits_verdict) = (taken + len, false);
-                    self.verdict = Verdict::parse(reply.as_bytes().unwrap_or_default());
+                (
+                    Ok(Some((reply, len))),
+                    Some(Request { comparison: Some((_, verdict @ None)), .. }),
+                ) => {
+                    taken += len;
+                    *verdict = Some(Verdict::parse(reply.as_bytes().unwrap_or_default()));
                 }
                 (Ok(Some((reply, len))), Some(request)) if request.awaits_auth => {
                     (taken, request.awaits_auth) = (taken + len, false);
@@ -224,7 +217,7 @@ impl Link {
                 }
                 (Ok(Some((reply, _))), Some(_)) => {
                     taken = bytes.len();
-                    break Some(self.complete(&reply, out));
+                    break Some(self.complete(&reply, findings, out));
                 }
                 (Ok(None), _) if bytes.len() <= MAX_REPLY => break None,
                 _ => {
@@ -237,8 +230,9 @@ impl Link {
         outcome
     }
 
-    fn complete(&mut self, reply: &Value, out: &mut Out) -> Outcome {
+    fn complete(&mut self, reply: &Value, findings: &mut Findings, out: &mut Out) -> Outcome {
         let error = error_text(reply);
+        let comparison = self.request.as_ref().and_then(|request| request.comparison);
         match self.request.take().map(|request| request.purpose) {
             Some(Purpose::Order) => {
                 return Outcome::Order(
@@ -259,8 +253,10 @@ impl Link {
             (None, Some(error)) if error.starts_with("NOAUTH") || error.starts_with("NOPERM") => {
                 self.credentials += 1;
                 let cause = self.auth_error.take().unwrap_or(error);
-                let remedy =
-                    if self.verdict == Verdict::Unknown { SAME_PASSWORD } else { OUTDATED };
+                if let Some((deployment, Some(verdict))) = comparison {
+                    findings.record(deployment, verdict);
+                }
+                let remedy = if findings.is_outdated() { OUTDATED } else { SAME_PASSWORD };
                 let why = format!("rejects this server's credentials ({cause}). {remedy}");
                 let outcome = self.fail(why, out);
                 self.rejections = rejections + 1;

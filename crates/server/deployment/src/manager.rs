@@ -8,7 +8,6 @@ mod pollers;
 
 pub use announcement::{Announcement, State, Status};
 
-use crate::comparison::{Comparison, Verdict};
 use crate::declaration::Declaration;
 use crate::departure::Reliance;
 use crate::observation::{ClusterNode, Observation};
@@ -32,6 +31,8 @@ const SLOW_POLL: Span = Span::secs(1);
 const URGENT_POLL: Span = Span::millis(10);
 /// For how long something counts as happening, and an announcement as current.
 const RECENT: Span = Span::secs(3);
+/// How long the first survey may delay the verification of the users. Only DNS can take longer.
+const FIRST_SURVEY: Span = Span::secs(2);
 const SUPERSEDED: &str = "This server has been superseded. See lossless_reason in INFO replication";
 
 /// What the server knows about itself.
@@ -83,6 +84,8 @@ pub struct Manager {
     absent: Option<usize>,
     /// Until then this server has every confirmed revocation. `None`: it has never been sure.
     trusted_until: Option<Instant>,
+    /// When a restarted member stops waiting for its first survey; `None` once it has ended.
+    first_survey_deadline: Option<Instant>,
     /// Since when clients have been waiting for reports.
     urgent_since: Option<Instant>,
     /// When something last happened.
@@ -113,6 +116,7 @@ impl Manager {
             absent: None,
             pollers: pollers::Pollers::default(),
             trusted_until: None,
+            first_survey_deadline: None,
             urgent_since: None,
             changed_at: Instant(0),
             due: Instant(0),
@@ -129,6 +133,14 @@ impl Manager {
     /// Has [`Manager::advance`] called at once.
     pub fn wake(&mut self) {
         self.due = Instant(0);
+    }
+
+    /// This server has found a deployment ID in its state file. It may have been removed while it
+    /// was down, so it asks every peer about that ID before it relies on a majority.
+    pub fn resume(&mut self, now: Instant, out: &mut Out) {
+        self.first_survey_deadline = Some(now + FIRST_SURVEY);
+        self.peers.stop(out);
+        self.wake();
     }
 
     /// This server no longer has its deployment ID. A deployment that it founds later must not get
@@ -187,7 +199,7 @@ impl Manager {
         }
         let is_covered =
             own.settings.zip(sender.settings).is_some_and(|(own, its)| own.covers(its))
-                && !self.has_verdict(Verdict::Outdated);
+                && !self.may_be_outdated();
         if let Some(left) = announcement.trusted_until.checked_sub(own.clock).filter(|_| is_covered)
         {
             let until = now + Span::millis(left.min(TRUST_TIME.as_millis()));
@@ -262,9 +274,14 @@ impl Manager {
         self.peers.reject_credentials()
     }
 
-    /// Whether a peer that rejects its credentials has replied with this verdict.
-    pub fn has_verdict(&self, verdict: Verdict) -> bool {
-        self.peers.verdicts().any(|own| own == Some(verdict))
+    /// Whether a peer has been found to be in a later generation of this server's deployment.
+    pub fn has_found_successor(&self) -> bool {
+        self.peers.findings.is_superseded()
+    }
+
+    /// See [`Report::may_be_outdated`].
+    pub fn may_be_outdated(&self) -> bool {
+        self.first_survey_deadline.is_some() || self.peers.findings.is_outdated()
     }
 
     /// The members, for decisions about the settings.
@@ -325,6 +342,7 @@ impl Manager {
     ) -> Option<String> {
         let own = situation.own;
         self.vote.begin(now);
+        self.peers.findings.update(own);
         let has_manager = own.is_leader || self.announced(now).is_some();
         let is_settled = has_manager && self.is_confirmed && !own.is_superseded;
         let is_settled = is_settled && self.is_verified(now) && !situation.is_urgent;
@@ -361,9 +379,16 @@ impl Manager {
 
     /// Extends the trust in this server's users, unless its majority may consist of former servers.
     fn verify_users(&mut self, situation: Situation<'_>, now: Instant) {
-        if self.has_verdict(Verdict::Outdated) {
+        if let Some(deadline) = self.first_survey_deadline {
+            // A member's later settings arrive one round trip after its report.
+            self.peers.compare_reports();
+            if self.peers.is_complete() || deadline <= now {
+                self.first_survey_deadline = None;
+            }
+        }
+        if self.may_be_outdated() {
             self.trusted_until = self.trusted_until.min(Some(now));
-        } else if self.peers.verdicts().all(|verdict| verdict == Some(Verdict::Unknown)) {
+        } else {
             let verified_at = self.quorum(situation.own, situation.cluster, now).verified_at();
             self.trusted_until = self.trusted_until.max(verified_at.map(|at| at + TRUST_TIME));
         }
@@ -526,7 +551,6 @@ impl Manager {
             words.extend(pollers::Pollers::option(own));
             words
         };
-        self.peers.comparison = Comparison::of(own);
         if let Some(result) = self.peers.advance(period, request, now, out) {
             self.on_order_result(result, now);
         }

@@ -1,6 +1,6 @@
 //! The survey: resolves `deployment-peers`, and polls every address for its report.
 
-use crate::comparison::{Comparison, Verdict};
+use crate::comparison::{Findings, Verdict};
 use crate::declaration::MAX_PEERS;
 use crate::link::{Link, Outcome, Purpose};
 use crate::report::Report;
@@ -26,8 +26,8 @@ pub(crate) struct Peers {
     /// No report from before this time is current.
     outdated_at: Instant,
     local_ip: Option<IpAddr>,
-    /// What this server asks a peer that rejects its credentials, if it is a member.
-    pub(crate) comparison: Option<Comparison>,
+    /// What this server has learnt about the changes that it has missed.
+    pub(crate) findings: Findings,
 }
 
 /// An entry of `deployment-peers`.
@@ -119,11 +119,6 @@ impl Peers {
     /// Whether a peer rejects all credentials of this server.
     pub(crate) fn reject_credentials(&self) -> bool {
         self.peers.values().any(|peer| peer.link.rejects_all(&self.options))
-    }
-
-    /// See [`Link::verdict`].
-    pub(crate) fn verdicts(&self) -> impl Iterator<Item = Option<Verdict>> {
-        self.peers.values().map(|peer| peer.link.verdict())
     }
 
     /// This host's address on the connections, preferably not a loopback address.
@@ -238,7 +233,7 @@ impl Peers {
                 self.tokens += 1;
                 let to = (address, &self.options, Token(TOKENS | self.tokens));
                 let words = request(peer);
-                peer.link.poll((&words, self.comparison), to, now, out);
+                peer.link.poll((&words, self.findings.deployment()), to, now, out);
                 peer.asked = Some(now);
             } else {
                 let outcome = peer.link.fail("does not answer".into(), out);
@@ -289,6 +284,15 @@ impl Peers {
         }
     }
 
+    /// Takes the current reports as verdicts.
+    pub(crate) fn compare_reports(&mut self) {
+        let Some(deployment) = self.findings.deployment() else { return };
+        let reports = self.peers.values().filter_map(Peer::current);
+        for report in reports.filter(|report| !report.is_superseded) {
+            self.findings.record(deployment, Verdict::of(report, deployment));
+        }
+    }
+
     /// Takes the settings that members have sent.
     pub(crate) fn take_settings(&mut self) -> Vec<Settings> {
         self.peers.values_mut().filter_map(|peer| peer.settings.take()).collect()
@@ -320,7 +324,7 @@ impl Peers {
             }
             return None;
         };
-        let outcome = peer.link.handle(event, out);
+        let outcome = peer.link.handle(event, &mut self.findings, out);
         if self.local_ip.is_none_or(|ip| ip.is_loopback()) {
             self.local_ip = peer.link.local_ip().or(self.local_ip);
         }

@@ -173,6 +173,8 @@ report! {
     settings: Option<Stamp>,
     /// The settings that it has on disk.
     saved_settings: Stamp,
+    /// It has missed a change, or has not finished asking its peers whether it has.
+    may_be_outdated: bool,
     /// They include users.
     overrides_users: bool,
     /// It polls a member whose release has no settings.

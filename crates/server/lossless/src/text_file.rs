@@ -49,7 +49,8 @@ impl TextFile {
         TextFile { pending: Some((ticket, Operation::Open(file))), ..TextFile::new(path, submit) }
     }
 
-    pub(crate) fn path(&self) -> &str {
+    /// The path of the file.
+    pub fn path(&self) -> &str {
         &self.path
     }
 

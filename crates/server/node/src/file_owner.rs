@@ -29,6 +29,8 @@ pub(crate) enum FileOwner {
     Witness,
     /// The settings of the deployment.
     Settings,
+    /// The code for DEPLOYMENT SETTINGS TRUST.
+    TrustCode,
     /// Copies of data that is about to be replaced.
     Rescue,
     /// The empty RDB file after FLUSHALL.
@@ -63,6 +65,7 @@ impl FileOwner {
             Lossless,
             Witness,
             Settings,
+            TrustCode,
             Rescue,
             EmptyDump,
             Snapshot,

@@ -25,7 +25,7 @@ use crate::reply_table::ReplyTable;
 use crate::request::{CommandDispatch, ParsedInput, specs};
 use crate::retirements::Retirements;
 use crate::scripting::Scripting;
-use crate::shared_settings::{Changes, SharedSettings, Verification};
+use crate::shared_settings::{Changes, SharedSettings, TrustCode, Verification};
 use crate::shutdown::Shutdown;
 use crate::slot_jobs::{ShardMarkers, SlotClaims, SlotExport, SlotImport, SlotJobs, SlotPause};
 use crate::snapshot::Snapshot;
@@ -141,6 +141,7 @@ pub struct Node {
     pub(crate) shared: SharedSettings,
     pub(crate) changes: Changes,
     pub(crate) verification: Verification,
+    pub(crate) trust_code: TrustCode,
     /// The last statement of a stopping primary that counts on this server, and when it arrived.
     pub(crate) reliance: Option<(Reliance, Instant)>,
     /// In cluster mode only.
@@ -198,6 +199,7 @@ impl Node {
             witness: new_witness(&setup.config, file_ids.next(), seed),
             rewriting: ConfigRewriter::new(&setup.config),
             shared: SharedSettings::new(&setup.config),
+            trust_code: TrustCode::new(&setup.config),
             config: setup.config,
             run_id: setup.run_id,
             random,
@@ -611,6 +613,7 @@ impl Node {
                 self.shared.file_done(ticket, result, now.mono, out);
                 self.manager.wake();
             }
+            FileOwner::TrustCode => self.trust_code.file_done(ticket, result, now.mono, out),
             FileOwner::Rescue => self.rescue.step(ticket, result, out),
             FileOwner::EmptyDump => self.on_empty_dump_done(ticket, result, now, out),
             FileOwner::Snapshot => self.save_step(ticket, result, now, out),

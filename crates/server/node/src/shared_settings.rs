@@ -4,11 +4,13 @@
 mod changes;
 mod edit;
 mod logins;
+mod trust_code;
 mod verification;
 
 pub(crate) use changes::Changes;
 pub(crate) use edit::Edit;
 pub(crate) use logins::{is_own_user, proxy_credentials};
+pub(crate) use trust_code::TrustCode;
 pub(crate) use verification::Verification;
 
 use crate::config::{self, Config};

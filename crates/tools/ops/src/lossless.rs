@@ -9,6 +9,7 @@ mod error;
 mod manager;
 mod recovery;
 mod server;
+mod trust;
 pub mod witnesses;
 
 pub use command::{Options, run};

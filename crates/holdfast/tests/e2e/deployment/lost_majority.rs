@@ -1,6 +1,7 @@
 //! The runbook for a deployment that has lost most of its servers.
 
-use super::{Deployment, expect, query, tool};
+use super::settings::{TRUSTS, trust};
+use super::{Deployment, PASSWORD, expect, query, tool};
 use anyhow::ensure;
 use rustix::process::Signal;
 use std::{fs, thread};
@@ -148,12 +149,12 @@ fn in_protected_mode_a_recovery_waits_until_every_survivor_is_trusted() {
     for port in ports {
         wait_until("the user is in doubt", || query(port, "CONFIG GET dir").is_err());
     }
-    cluster.expect_tool("doctor", survivors[0], "TRUST");
+    cluster.expect_tool("doctor", survivors[0], "lossless trust");
     for port in ports {
-        let refusal = cluster.expect_tool(RECOVER, survivors[0], "DEPLOYMENT SETTINGS TRUST");
+        let refusal = cluster.expect_tool(RECOVER, survivors[0], "lossless trust");
         assert!(refusal.contains(&format!(":{port}")), "{refusal}");
         assert_eq!(survivors.map(|index| cluster.id(index)), [id.as_str(); 2], "{refusal}");
-        expect(port, "DEPLOYMENT SETTINGS TRUST", "OK");
+        assert!(trust(port, ["default", PASSWORD]).contains(TRUSTS));
     }
     cluster.expect_tool(RECOVER, survivors[0], "is served by");
     cluster.replace(&lost);

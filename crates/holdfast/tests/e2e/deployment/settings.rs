@@ -1,16 +1,17 @@
 //! CONFIG SET and ACL on a proxy port, which apply to the whole deployment.
 
 use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect, peers, query, tool};
-use rustix::net;
 use rustix::process::Signal;
 use std::fs;
-use std::net::{SocketAddr, TcpStream};
-use testkit::client::Client;
+use testkit::client::{Client, request};
 use testkit::connection::Connection;
 use testkit::{Certificates, Outcome, Server, until, wait_until};
 
 /// A slow host is not replaced in the middle of a test.
 const PATIENT: &str = "lossless-lease 3000";
+/// The result of `holdfast lossless trust`.
+pub(super) const TRUSTS: &str = "trusts its users";
+const NEEDS_CODE: &str = "TRUST needs proof";
 
 /// Whether a user can read with this password.
 fn can_read(port: u16, login: &str) -> bool {
@@ -29,12 +30,12 @@ fn expect_error(port: u16, line: &str, text: &str) {
     });
 }
 
-/// Connects from another address than the server's.
-fn connect_from_other_host(port: u16) -> TcpStream {
-    let socket = net::socket(net::AddressFamily::INET, net::SocketType::STREAM, None).unwrap();
-    net::bind(&socket, &SocketAddr::from(([127, 0, 0, 6], 0))).unwrap();
-    net::connect(&socket, &SocketAddr::from(([127, 0, 0, 1], port))).unwrap();
-    socket.into()
+/// Runs `holdfast lossless trust` as this user, and returns its output.
+pub(super) fn trust(port: u16, [user, password]: [&str; 2]) -> String {
+    let mut command = tool(&["lossless", "trust", "--user", user, &format!("127.0.0.1:{port}")]);
+    let outcome = Outcome::of(command.env("REDISCLI_AUTH", password));
+    assert_eq!(outcome.code == Some(0), outcome.stdout.contains(TRUSTS), "{}", outcome.text());
+    outcome.text()
 }
 
 fn doctor(port: u16) -> String {
@@ -160,7 +161,6 @@ fn a_deleted_user_cannot_administer_a_server_that_does_not_know_of_the_deletion(
             "CONFIG GET requirepass",
             "CONFIG SET requirepass mine",
             "ACL SETUSER heir on nopass +@all",
-            "DEPLOYMENT SETTINGS TRUST",
             "REPLICAOF 127.0.0.1 1",
             "LOSSLESS RECOVER 1.0000000000000001 KEEP",
             "LOSSLESS TAKEOVER FORCE",
@@ -169,6 +169,8 @@ fn a_deleted_user_cannot_administer_a_server_that_does_not_know_of_the_deletion(
         ] {
             assert!(app.show(line).unwrap().contains("cannot verify"), "{line}");
         }
+        assert!(app.show("DEPLOYMENT SETTINGS TRUST").unwrap().contains(NEEDS_CODE));
+        assert!(app.show("SHUTDOWN SAVE").unwrap().contains("cannot verify"));
         set.signal(&others, Signal::CONT);
     }
 }
@@ -210,9 +212,9 @@ fn a_removed_server_that_returns_does_not_accept_the_servers_former_password() {
     wait_until("its peers have rejected it", || {
         query(removed.port, "GET card").is_err_and(|why| why.to_string().contains("a peer rejects"))
     });
-    let mut client = Client::from_stream(connect_from_other_host(removed.port));
-    client.ok(&format!("AUTH {PASSWORD}"));
-    for line in ["KEYS *", "DEPLOYMENT SETTINGS TRUST", "CONFIG SET masterauth a maxmemory 1"] {
+    let mut client = connect(removed.port);
+    assert!(client.line("DEPLOYMENT SETTINGS TRUST").contains(NEEDS_CODE));
+    for line in ["KEYS *", "CONFIG SET masterauth a maxmemory 1"] {
         assert!(client.line(line).contains("cannot verify"), "{line}");
     }
     client.ok("CONFIG SET masterauth new");
@@ -234,28 +236,49 @@ fn in_protected_mode_a_removed_server_without_peers_does_not_accept_the_former_p
     removed.respawn().unwrap();
     expect(removed.port, "INFO keyspace", "db0:keys=1");
 
-    let mut proxied = connect(removed.port);
-    proxied.ok("DEPLOYMENT PROXIED");
-    let mut remote = Client::from_stream(connect_from_other_host(removed.port));
-    remote.ok(&format!("AUTH {PASSWORD}"));
+    // Behind a proxy on the server's host, a remote client has the same address as this one.
+    let mut client = connect(removed.port);
+    for code in ["", "0", "00000000000000000000000000000000"] {
+        let reply = client.line(format!("DEPLOYMENT SETTINGS TRUST {code}").trim_end());
+        assert!(reply.contains(NEEDS_CODE), "{reply}");
+    }
     for line in [
-        "DEPLOYMENT SETTINGS TRUST",
         "GET card",
         "PSYNC ? -1",
         "CONFIG SET deployment-protected-mode no",
         "CONFIG SET masterauth new",
+        "CONFIG REWRITE",
         "LOSSLESS RECOVER 1.0000000000000001 KEEP",
         "SHUTDOWN NOSAVE",
     ] {
-        for client in [&mut remote, &mut proxied] {
-            assert!(client.line(line).contains("cannot verify"), "{line}");
-        }
+        assert!(client.line(line).contains("cannot verify"), "{line}");
     }
     // The server cannot tell this from a lost majority, so an operator on its host can overrule it.
-    let mut operator = connect(removed.port);
-    assert!(operator.line("GET card").contains("cannot verify"));
-    operator.ok("DEPLOYMENT SETTINGS TRUST");
-    assert_eq!(remote.line("GET card"), "4111");
+    fs::remove_file(removed.dir.file(&format!("trust-{}.code", removed.port))).unwrap();
+    assert!(trust(removed.port, ["default", PASSWORD]).contains(TRUSTS));
+    assert_eq!(client.line("GET card"), "4111");
+}
+
+#[test]
+fn in_protected_mode_a_code_is_valid_once_and_the_last_server_can_be_stopped() {
+    let mut set = Deployment::start(3, "appendonly yes\ndeployment-protected-mode yes");
+    let port = set.first;
+    let path = set.servers[0].dir.file(&format!("trust-{port}.code"));
+    let read = || fs::read_to_string(&path).ok()?.lines().next_back().map(String::from);
+    let code = until("the code is written in advance", read);
+    let line = format!("DEPLOYMENT SETTINGS TRUST {code}");
+    connect(port).ok(&line);
+    wait_until("there is a new code", || read().is_some_and(|new| new != code));
+    assert!(!set.servers[0].dir.log().contains(&code));
+
+    set.kill_all_but(&[0]);
+    wait_until("the user is in doubt", || query(port, "CONFIG GET dir").is_err());
+    let mut client = connect(port);
+    assert!(client.line(&line).contains(NEEDS_CODE));
+    fs::remove_file(&path).and_then(|()| fs::create_dir(&path)).unwrap();
+    assert!(trust(port, ["default", PASSWORD]).contains("Cannot read"));
+    client.send(&request(&["SHUTDOWN"]));
+    assert!(set.servers[0].process.wait().success());
 }
 
 #[test]
@@ -278,7 +301,7 @@ fn two_removed_servers_that_return_together_do_not_accept_the_former_password() 
     expect(port, "INFO deployment", "has missed a change");
     let mut operator = connect(port);
     assert!(operator.line("CONFIG GET port").contains("a peer rejects"));
-    operator.ok("DEPLOYMENT SETTINGS TRUST");
+    assert!(trust(port, ["default", PASSWORD]).contains(TRUSTS));
     assert_eq!(operator.line("CONFIG GET port"), format!("[port {port}]"));
 }
 
@@ -322,7 +345,7 @@ fn a_peer_with_a_mistyped_password_does_not_stop_the_others() {
 }
 
 #[test]
-fn a_recovery_by_another_user_needs_the_trust_of_the_servers_own_user() {
+fn a_recovery_by_another_user_needs_access_to_the_servers_host() {
     let mut set = Deployment::start(3, "user operator on >pw ~* +@all");
     let survivor = set.with_role("replica")[0];
     let (port, lost) = (set.servers[survivor].port, [(survivor + 1) % 3, (survivor + 2) % 3]);
@@ -338,9 +361,12 @@ fn a_recovery_by_another_user_needs_the_trust_of_the_servers_own_user() {
         Outcome::of(tool(&Vec::from_iter(line.split(' '))).env("REDISCLI_AUTH", "pw")).text()
     };
     let refusal = recover();
-    assert!(refusal.contains("Nothing was changed") && refusal.contains("TRUST"), "{refusal}");
+    assert!(
+        refusal.contains("Nothing was changed") && refusal.contains("lossless trust"),
+        "{refusal}"
+    );
     assert!(!can_read(port, "operator pw"));
-    expect(port, "DEPLOYMENT SETTINGS TRUST", "OK");
+    assert!(trust(port, ["operator", "pw"]).contains(TRUSTS));
     let output = recover();
     assert!(output.contains("is served by"), "{output}");
 }

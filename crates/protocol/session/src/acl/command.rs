@@ -125,12 +125,18 @@ impl AclState {
             }
             None => return reply.error(NOT_INTEGER),
         };
+        reply.bulk(self.random_digits(digits).as_bytes());
+    }
+
+    /// Returns so many unpredictable hexadecimal digits.
+    pub fn random_digits(&mut self, digits: usize) -> String {
         let mut password = String::new();
         while password.len() < digits {
             self.counter += 1;
             password += &hex(&hash(&[&self.key[..], &self.counter.to_le_bytes()].concat()));
         }
-        reply.bulk(&password.as_bytes()[..digits]);
+        password.truncate(digits);
+        password
     }
 }
 

@@ -103,7 +103,11 @@ impl<'q> Quorum<'q> {
             .own
             .settings
             .filter(|_| self.own.deployment.is_some() && !self.own.is_superseded)?;
-        let agrees = |member: &Report| member.settings.is_none_or(|stamp| own.covers(stamp));
+        let agrees = |member: &Report| {
+            // The caller has later knowledge of this server than its report has.
+            let is_reliable = !member.may_be_outdated || member.node == self.own.node;
+            is_reliable && member.settings.is_none_or(|stamp| own.covers(stamp))
+        };
         self.majority_of_members(agrees).max(self.majority_of(&self.own.witnesses, agrees))
     }
 

@@ -9,8 +9,8 @@ use authority::discard::{Proof, Release};
 use authority::mode::ModeChange;
 use cluster::NodeId;
 use cluster::message::FailoverCause;
-use deployment::{Announcement, Comparison, ORDER_LIFETIME, Order, Reliance};
-use lossless::{Address, Membership, Motive};
+use deployment::{Announcement, ORDER_LIFETIME, Order, Reliance, Verdict};
+use lossless::{Address, DeploymentId, Membership, Motive};
 use machine::{Level, Now, Out};
 use session::Session;
 use wire::command::{self, CommandId};
@@ -57,19 +57,18 @@ impl Node {
         }
     }
 
-    /// `DEPLOYMENT COMPARE deployment-id version`. It needs no password.
+    /// `DEPLOYMENT COMPARE deployment-id`. It needs no password.
     pub(super) fn deployment_compare(
         &self,
         words: &[&[u8]],
         session: &Session,
         cx: &mut RequestContext<'_>,
     ) {
-        let Some(comparison) = Comparison::parse(words) else {
+        let Some(deployment) = str::from_utf8(words[0]).ok().and_then(DeploymentId::parse) else {
             return answer(Err("ERR syntax error"), session, cx);
         };
-        let is_verified = self.manager.is_verified(cx.now.mono);
-        let verdict = comparison.verdict(&self.own_report(cx.now), is_verified);
-        Reply::new(cx.buffer, session.protocol).bulk(verdict.name().as_bytes());
+        let verdict = Verdict::of(&self.own_report(cx.now), deployment);
+        Reply::new(cx.buffer, session.protocol).bulk(verdict.to_string().as_bytes());
     }
 
     /// `DEPLOYMENT ORDER clock argument ...`.

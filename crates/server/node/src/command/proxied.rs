@@ -204,7 +204,7 @@ impl Node {
         Ok(())
     }
 
-    /// `DEPLOYMENT SETTINGS LIST | DROP ... | TRUST`.
+    /// `DEPLOYMENT SETTINGS LIST | DROP ... | TRUST [code]`.
     fn settings_command(
         &mut self,
         words: &[&[u8]],
@@ -225,15 +225,17 @@ impl Node {
                     reply.field("source").bulk(source.as_bytes());
                 }
             }
-            (b"trust", []) => {
-                self.verification.set_trusted(true);
-                reply.ok();
+            (b"trust", code @ ([] | [_])) => {
+                match self.trust_users(code.first().copied(), session, cx.now) {
+                    Ok(()) => reply.ok(),
+                    Err(error) => reply.error(&error),
+                }
             }
             (b"drop", _) if !self.shares_settings(cx.now) => return Err(NOT_SHARED),
             (b"drop", names) => self.begin_edit(Edit::of_drop(names).ok_or(SYNTAX)?, session, cx),
             _ => {
                 return Err("ERR DEPLOYMENT SETTINGS takes LIST, DROP DIRECTIVE name ..., \
-                     DROP USER name ..., DROP ALL or TRUST");
+                     DROP USER name ..., DROP ALL or TRUST [code]");
             }
         }
         Ok(())

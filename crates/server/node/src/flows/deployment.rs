@@ -12,7 +12,7 @@ use crate::node::Node;
 use authority::mode::{ModeChange, Requirement, Supersession};
 use cluster::message::ToCluster;
 use cluster::{NodeId, NodeView};
-use deployment::{ClusterNode, Manager, Report, Situation, Verdict};
+use deployment::{ClusterNode, Manager, Report, Situation};
 use lossless::{Address, DeploymentId, Membership};
 use machine::{Event, Instant, Level, Now, Out};
 use session::event_log::Entry;
@@ -115,6 +115,7 @@ impl Node {
         if let Some(id) = NodeId::parse(node.as_bytes()) {
             self.member.set_id(id);
         }
+        self.manager.resume(now.mono, out);
         self.change_mode(ModeChange::Join { is_founder: false });
         self.start_in_replica_set(now, out);
     }
@@ -174,8 +175,8 @@ impl Node {
         }
         let polled = self.manager.reports().map(|(_, report)| report);
         let peers = polled.chain(self.manager.announced(now.mono));
-        let is_superseded = peers.clone().any(|peer| peer.supersedes(own))
-            || self.manager.has_verdict(Verdict::Superseded);
+        let is_superseded =
+            peers.clone().any(|peer| peer.supersedes(own)) || self.manager.has_found_successor();
         // The witnesses find the clone of a server that is in a shard. A spare contacts none.
         let is_original =
             |peer: &Report| peer.node == own.node && peer.run != own.run && peer.clock > own.clock;
@@ -283,6 +284,7 @@ impl Node {
         self.begin_settings_after_upgrade(&own, &cluster, now);
         self.advance_changes(&own, &cluster, now, out);
         self.verify_sessions(now);
+        self.save_trust_code(now, out);
         self.update_placement(&own);
         self.check_generation(&own, now, out);
         if self.clustering.is_some() {

@@ -5,15 +5,16 @@ use super::admit::CommandRejection;
 use super::{Call, RequestContext};
 use crate::node::Node;
 use crate::shared_settings::is_own_user;
-use machine::{Now, Out, Peer};
+use machine::{Now, Out};
 use session::acl::DEFAULT_USER;
 use session::{Awaited, Session, gate};
-use std::net::Ipv4Addr;
 use store::command::Request;
 use wire::command::{Command, CommandId, Group};
 use wire::proxied::{NOT_IN_SYNC, REJECTED_BY_PEERS, SLOT_CURSOR, UNVERIFIED_USERS};
 use wire::slot::SLOTS;
 
+/// The length of the code for DEPLOYMENT SETTINGS TRUST, in hexadecimal digits.
+const TRUST_CODE_DIGITS: usize = 32;
 /// The directives with which a server authenticates to its peers.
 const CREDENTIALS: [&str; 5] = [
     "requirepass",
@@ -73,19 +74,17 @@ fn is_repair(spec: &Command, args: &[&[u8]]) -> bool {
 /// Whether a request is DEPLOYMENT SETTINGS TRUST.
 fn is_trust(spec: &Command, args: &[&[u8]]) -> bool {
     spec.id == CommandId::DeploymentSettings
-        && matches!(args, [_, _, action] if action.eq_ignore_ascii_case(b"trust"))
+        && matches!(args, [_, _, action, ..] if action.eq_ignore_ascii_case(b"trust"))
 }
 
-/// Whether a client runs on this server's host. A proxy on this host may have clients anywhere.
-/// Not every loopback address counts, because Istio forwards remote clients from 127.0.0.6.
-fn is_on_this_host(session: &Session) -> bool {
-    let is_local = match &session.peer {
-        Peer::Tcp { remote, local } => {
-            remote.ip() == local.ip() || remote.ip().to_canonical() == Ipv4Addr::LOCALHOST
+/// Whether a request is a SHUTDOWN that keeps the data.
+fn is_safe_shutdown(spec: &Command, args: &[&[u8]], is_persistent: bool) -> bool {
+    spec.id == CommandId::Shutdown
+        && match args {
+            [_] => is_persistent,
+            [_, option] => option.eq_ignore_ascii_case(b"save"),
+            _ => false,
         }
-        Peer::Unix { .. } => true,
-    };
-    is_local && !session.modes.is_proxied
 }
 
 /// Users.
@@ -108,7 +107,12 @@ impl Node {
         };
         self.has_current_users(now)
             || self.verification.is_trusted()
-            || !self.is_member() && (self.serves_until_adopted() || !has_other_users())
+            || !self.may_be_member() && (self.serves_until_adopted() || !has_other_users())
+    }
+
+    /// Whether this server is a member, or has not read the file that tells.
+    fn may_be_member(&self) -> bool {
+        self.is_member() || self.lossless.is_reading()
     }
 
     /// Whether this server may have been removed before the servers' own user was changed.
@@ -120,9 +124,10 @@ impl Node {
     /// to obey the manager before it has witnesses with which it could verify its users. An empty
     /// primary is protected, or the protection would begin in the middle of its first transaction.
     fn is_protected(&self) -> bool {
+        let may_be_in_shard = self.lossless.is_enrolled() || self.lossless.is_reading();
         self.config.deployment.is_protected
-            && self.is_member()
-            && (self.lossless.is_enrolled() || self.data.has_data() || self.files.is_loading())
+            && self.may_be_member()
+            && (may_be_in_shard || self.data.has_data() || self.files.is_loading())
     }
 
     /// Whether the session's user may have been revoked without this server's knowledge. The
@@ -141,13 +146,44 @@ impl Node {
         spec: &Command,
         args: &[&[u8]],
     ) -> bool {
-        let is_operator = session.modes.is_own_user && is_on_this_host(session);
-        let may_repair = is_operator || session.modes.is_own_user && !self.is_protected();
+        // Only a removed server can have a revoked password of this user, and it should be stopped.
+        let may_stop = is_safe_shutdown(spec, args, self.config.is_persistent());
+        let may_repair = !self.is_protected() && is_repair(spec, args);
         let is_allowed = is_diagnostic(spec, args)
             || is_discovery(spec) && !self.shared.may_override_users()
-            || may_repair && is_repair(spec, args)
-            || is_operator && is_trust(spec, args);
+            || session.modes.is_own_user && (may_stop || may_repair)
+            || is_trust(spec, args);
         !is_allowed
+    }
+
+    /// Runs DEPLOYMENT SETTINGS TRUST. A client whose password may be revoked needs the code.
+    ///
+    /// # Errors
+    /// Where the code is.
+    pub(crate) fn trust_users(
+        &mut self,
+        code: Option<&[u8]>,
+        session: &Session,
+        now: Now,
+    ) -> Result<(), String> {
+        let needs_code =
+            !self.verification.is_trusted() && (self.is_protected() || self.doubts(session, now));
+        let has_code = code.is_some_and(|code| self.trust_code.redeem(code));
+        self.manager.wake();
+        if needs_code && !has_code {
+            self.trust_code.prepare(|| self.acl.random_digits(TRUST_CODE_DIGITS));
+            return Err(self.trust_code.demand());
+        }
+        self.verification.set_trusted(true);
+        Ok(())
+    }
+
+    /// Writes that code. A protected server does so in advance, because its disk may fail later.
+    pub(crate) fn save_trust_code(&mut self, now: Now, out: &mut Out) {
+        if self.is_member() && self.is_protected() {
+            self.trust_code.prepare(|| self.acl.random_digits(TRUST_CODE_DIGITS));
+        }
+        self.trust_code.save(now.mono, out);
     }
 
     /// A session has got its user.

@@ -11,6 +11,7 @@ mod deployment;
 mod eviction;
 mod failover;
 mod faults;
+mod former_servers;
 mod full_sync;
 mod functions;
 mod lossless;

@@ -3,7 +3,7 @@
 use crate::doctor::{Risk, Severity};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::recovery::{RecoverOptions, Recovery};
-use crate::lossless::{Manager, Settings, witnesses};
+use crate::lossless::{Manager, Settings, trust, witnesses};
 use client::table::plural;
 use client::{Address, Credentials, wait_until};
 use serde_json::{Value, json};
@@ -21,7 +21,8 @@ type WitnessList = Vec<Address>;
 #[derive(clap::Args)]
 pub struct Options {
     /// What to do. 'enable' also changes the witnesses, and can be repeated safely. 'wait' returns
-    /// once every shard is 'ok'. 'recover' ends the outage of a shard that is 'lost' or 'blocked'
+    /// once every shard is 'ok'. 'recover' ends the outage of a shard that is 'lost' or 'blocked'.
+    /// 'trust', run on a server's host, makes that server accept its users without a majority
     action: Action,
     /// Three or five Holdfast servers or Sentinels, at the addresses by which all servers reach
     /// them. By default, they are chosen from the deployment, on different hosts
@@ -56,6 +57,7 @@ enum Action {
     Status,
     Wait,
     Recover,
+    Trust,
 }
 
 /// Performs the action and prints the resulting state. Returns false if `status` finds a critical
@@ -85,6 +87,16 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
             let (access, is_json, report) = (&access, options.json, &report);
             let recovery = Recovery { options: &options.recover, access, timeout, is_json, report };
             return Ok(recovery.run(survey)?);
+        }
+        Action::Trust => {
+            let mut connection = access.connect(&seed)?;
+            trust::trust(&mut connection)?;
+            let server = connection.endpoint().to_string();
+            report(&format!("{server} trusts its users until it restarts or reaches a majority."));
+            if options.json {
+                println!("{:#}", json!({"trusted": server}));
+            }
+            return Ok(true);
         }
         Action::Enable | Action::Disable => {
             let mut manager = Manager::new(&seed, &access, &report);

@@ -73,6 +73,7 @@ impl Node {
             witness: self.witness.id().filter(|_| !is_clone),
             has_records: self.witness.has_replicated_shard(),
             balanced_for: membership.map_or(0, |membership| membership.balanced_for),
+            may_be_outdated: self.manager.may_be_outdated(),
             has_older_peers: self.has_older_peers(),
             pollers: self.unknown_pollers(now.mono),
             has_silent_replica: self.has_silent_replica(now.mono),

@@ -5,7 +5,8 @@ use survey::{Deployment, Kind, Node, Shard};
 const ASYNCHRONOUS: &str = "Writes that the replica has not received are lost";
 const SUPERSEDED: &str = "A recovery has replaced the servers of this shard. Do not recover them \
                           again: run doctor with the address of a recovered server.";
-const TRUST: &str = "send each running server DEPLOYMENT SETTINGS TRUST from its own host, and ";
+const TRUST: &str =
+    "run holdfast lossless trust HOST:PORT on the host of each running server, and then ";
 
 /// The remedy for a shard whose primary is down, or which has only replicas.
 pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {

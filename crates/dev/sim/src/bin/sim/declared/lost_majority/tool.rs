@@ -2,7 +2,9 @@
 
 use crate::declared::pods::Site;
 use crate::deployment::Outcome;
+use crate::server::PORT;
 use recovery::{Choices, Plan, Server};
+use wire::proxied::trust_file_name;
 
 /// Why a run ends before its last command.
 enum End {
@@ -21,7 +23,7 @@ impl Site {
         for &number in &numbers {
             // The runbook's first step.
             if self.plan.is_protected {
-                self.ask(number, &["DEPLOYMENT", "SETTINGS", "TRUST"])?;
+                self.trust(number)?;
             }
             let Some(server) = self.read_server(number)? else { return Ok(true) };
             servers.push(server);
@@ -45,6 +47,14 @@ impl Site {
             Err(End::Violation(why)) => Err(why),
             Ok(()) | Err(End::Interrupted) => Ok(!plan.steps.is_empty()),
         }
+    }
+
+    /// Runs `holdfast lossless trust`.
+    fn trust(&mut self, number: usize) -> Outcome<()> {
+        let file = self.world.file(self.sets[0].pods[number].host, &trust_file_name(PORT));
+        let text = String::from_utf8_lossy(file.unwrap_or_default()).into_owned();
+        let code = text.lines().next_back().unwrap_or_default();
+        self.ask(number, &["DEPLOYMENT", "SETTINGS", "TRUST", code]).map(drop)
     }
 
     fn read_server(&mut self, number: usize) -> Outcome<Option<Server>> {
