@@ -159,7 +159,9 @@ impl Disk {
             return Err(refused());
         }
         let path = match op {
-            FileOp::Replace { path, data } | FileOp::Overwrite { path, data } => {
+            FileOp::Replace { path, data }
+            | FileOp::ReplaceSecret { path, data }
+            | FileOp::Overwrite { path, data } => {
                 if self.free_bytes.is_some_and(|room| data.len() as u64 >= room) {
                     return Err(error(FileErrorKind::Full));
                 }

@@ -52,6 +52,7 @@ impl Process {
         let cost = match &op {
             FileOp::Sync { .. }
             | FileOp::Replace { .. }
+            | FileOp::ReplaceSecret { .. }
             | FileOp::Overwrite { .. }
             | FileOp::Rename { .. } => core.rng.between(200_000, 5_000_000) + disk.sync_delay,
             FileOp::Append { range, .. } => 5_000 + range.len() as u64 / 2,

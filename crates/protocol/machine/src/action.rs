@@ -216,6 +216,13 @@ pub enum FileOp {
         /// New content.
         data: Vec<u8>,
     },
+    /// The same, but only the file's owner may read the new file.
+    ReplaceSecret {
+        /// Path.
+        path: String,
+        /// New content.
+        data: Vec<u8>,
+    },
     /// Durably overwrites `path` in place, for a file that cannot be replaced. An error leaves the
     /// old content; a crash may leave a mix of old and new.
     Overwrite {
@@ -534,7 +541,9 @@ impl fmt::Debug for FileOp {
             FileOp::Read { file, len } => write!(f, "read {len} of {}", file.0),
             FileOp::Close { file } => write!(f, "close {}", file.0),
             FileOp::Lock { file, path } => write!(f, "lock {path:?} as {}", file.0),
-            FileOp::Replace { path, data } => write!(f, "replace {path:?} by {} bytes", data.len()),
+            FileOp::Replace { path, data } | FileOp::ReplaceSecret { path, data } => {
+                write!(f, "replace {path:?} by {} bytes", data.len())
+            }
             FileOp::Overwrite { path, data } => {
                 write!(f, "overwrite {path:?} by {} bytes", data.len())
             }

@@ -41,6 +41,9 @@ pub const REJECTED_BY_PEERS: &str = "LOADING This server cannot verify that its 
     because a peer rejects its credentials. INFO deployment names that peer. Correct masterauth, \
     or stop this server if it has been removed from its deployment";
 
+/// The reply to DEPLOYMENT SETTINGS TRUST of a server that reaches a majority. Nothing has changed.
+pub const USERS_VERIFIED: &str = "VERIFIED";
+
 /// The error of DEPLOYMENT SETTINGS TRUST without the right code. The path of a file follows.
 pub const TRUST_NEEDS_CODE: &str = "ERR TRUST needs proof of access to this server's host. Run \
     'holdfast lossless trust HOST:PORT' there, or append the code in the last line of ";

@@ -15,10 +15,11 @@ use rustix::fs::{Advice, FlockOperation, fadvise, flock};
 use rustix::io::Errno;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::num::NonZeroU64;
 use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -156,7 +157,10 @@ impl Worker {
                 self.open.remove(&file).ok_or(Errno::BADF)?;
             }
             FileOp::Lock { file, path } => self.lock(file, &path)?,
-            FileOp::Replace { path, data } => replace(&self.dir.join(path), &data)?,
+            FileOp::Replace { path, data } => replace(&self.dir.join(path), &data, None)?,
+            FileOp::ReplaceSecret { path, data } => {
+                replace(&self.dir.join(path), &data, Some(0o600))?;
+            }
             FileOp::Overwrite { path, data } => overwrite(&self.dir.join(path), &data)?,
             FileOp::Rename { from, to } => {
                 let to = self.dir.join(to);
@@ -290,21 +294,24 @@ fn overwrite(path: &Path, data: &[u8]) -> io::Result<()> {
 }
 
 /// Replaces a file atomically: a crash leaves the old or the new content. Keeps symlinks and does
-/// not widen read permissions.
-fn replace(path: &Path, data: &[u8]) -> io::Result<()> {
+/// not widen read permissions. `mode` overrides the permissions.
+fn replace(path: &Path, data: &[u8], mode: Option<u32>) -> io::Result<()> {
     let target = fs::canonicalize(path);
     let path = target.as_deref().unwrap_or(path);
     // Running as root, a link to /dev/null would otherwise replace the device.
     if fs::metadata(path).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir()) {
         return Err(io::Error::other("Not a regular file"));
     }
-    let allowed = fs::metadata(path).map(|metadata| metadata.permissions());
+    let allowed = mode.map(Permissions::from_mode);
+    let allowed = allowed.or_else(|| Some(fs::metadata(path).ok()?.permissions()));
     let mut name: OsString = path.as_os_str().into();
     name.push(format!(".{}.tmp", std::process::id()));
     let temporary = PathBuf::from(name);
     let written = (|| {
-        let mut file = File::create(&temporary)?;
-        if let Ok(allowed) = allowed {
+        let mut options = OpenOptions::new();
+        options.write(true).create(true).truncate(true).mode(mode.unwrap_or(0o666));
+        let mut file = options.open(&temporary)?;
+        if let Some(allowed) = allowed {
             file.set_permissions(allowed)?;
         }
         file.write_all(data)?;
@@ -361,7 +368,7 @@ mod tests {
         let (socket, link) = (dir.path().join("socket"), dir.path().join("link"));
         let _listener = UnixListener::bind(&socket).unwrap();
         symlink(&socket, &link).unwrap();
-        assert_eq!(replace(&link, b"text").unwrap_err().to_string(), "Not a regular file");
+        assert_eq!(replace(&link, b"text", None).unwrap_err().to_string(), "Not a regular file");
         assert!(fs::metadata(&socket).unwrap().file_type().is_socket());
     }
 

@@ -269,9 +269,9 @@ impl Manager {
         self.trusted_until.is_some()
     }
 
-    /// Whether a peer rejects all credentials of this server, which may thus have been revoked.
-    pub fn is_rejected(&self) -> bool {
-        self.peers.reject_credentials()
+    /// A peer that rejects all credentials of this server, which may thus have been revoked.
+    pub fn rejected_by(&self) -> Option<&Address> {
+        self.peers.rejecting()
     }
 
     /// Whether a peer has been found to be in a later generation of this server's deployment.
@@ -279,9 +279,14 @@ impl Manager {
         self.peers.findings.is_superseded()
     }
 
+    /// Whether this server has learnt that it has missed a change of its deployment.
+    pub fn is_outdated(&self) -> bool {
+        self.peers.findings.is_outdated()
+    }
+
     /// See [`Report::may_be_outdated`].
     pub fn may_be_outdated(&self) -> bool {
-        self.first_survey_deadline.is_some() || self.peers.findings.is_outdated()
+        self.first_survey_deadline.is_some() || self.is_outdated()
     }
 
     /// The members, for decisions about the settings.

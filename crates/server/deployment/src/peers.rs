@@ -116,9 +116,9 @@ impl Peers {
         self.peers.iter()
     }
 
-    /// Whether a peer rejects all credentials of this server.
-    pub(crate) fn reject_credentials(&self) -> bool {
-        self.peers.values().any(|peer| peer.link.rejects_all(&self.options))
+    /// The first peer that rejects all credentials of this server.
+    pub(crate) fn rejecting(&self) -> Option<&Address> {
+        self.iter().find(|(_, peer)| peer.link.rejects_all(&self.options)).map(|(at, _)| at)
     }
 
     /// This host's address on the connections, preferably not a loopback address.

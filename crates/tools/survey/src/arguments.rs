@@ -6,6 +6,13 @@ use std::error::Error;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
+const PROXY_HINT: &str = ". If that is a proxy port, give the server's client port instead";
+
+/// Whether this is how a proxy port without a primary treats a request.
+fn may_be_proxy(error: &client::Error) -> bool {
+    matches!(error, client::Error::Io(..)) || error.cause().starts_with("MASTERDOWN")
+}
+
 /// The arguments that name a deployment and give access to it.
 #[derive(clap::Args)]
 #[command(about = None, long_about = None)]
@@ -55,7 +62,10 @@ impl Target {
         };
         let sentinel = self.sentinels.credentials();
         let access = Access::new(&self.connection.connector(TIMEOUT)?, sentinel);
-        let unreadable = |error| format!("cannot read {}: {}", name(&seed), explain(&error));
+        let unreadable = |error| {
+            let hint = if may_be_proxy(&error) { PROXY_HINT } else { "" };
+            format!("cannot read {}: {}{hint}", name(&seed), explain(&error))
+        };
         let mut connection = access.connect(&seed).map_err(unreadable)?;
         // A proxy answers INFO with that of one of its servers.
         if connection

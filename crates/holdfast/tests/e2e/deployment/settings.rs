@@ -3,6 +3,7 @@
 use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect, peers, query, tool};
 use rustix::process::Signal;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use testkit::client::{Client, request};
 use testkit::connection::Connection;
 use testkit::{Certificates, Outcome, Server, until, wait_until};
@@ -34,7 +35,7 @@ fn expect_error(port: u16, line: &str, text: &str) {
 pub(super) fn trust(port: u16, [user, password]: [&str; 2]) -> String {
     let mut command = tool(&["lossless", "trust", "--user", user, &format!("127.0.0.1:{port}")]);
     let outcome = Outcome::of(command.env("REDISCLI_AUTH", password));
-    assert_eq!(outcome.code == Some(0), outcome.stdout.contains(TRUSTS), "{}", outcome.text());
+    assert_eq!(outcome.code == Some(0), outcome.stderr.is_empty(), "{}", outcome.text());
     outcome.text()
 }
 
@@ -266,17 +267,30 @@ fn in_protected_mode_a_code_is_valid_once_and_the_last_server_can_be_stopped() {
     let path = set.servers[0].dir.file(&format!("trust-{port}.code"));
     let read = || fs::read_to_string(&path).ok()?.lines().next_back().map(String::from);
     let code = until("the code is written in advance", read);
-    let line = format!("DEPLOYMENT SETTINGS TRUST {code}");
-    connect(port).ok(&line);
-    wait_until("there is a new code", || read().is_some_and(|new| new != code));
-    assert!(!set.servers[0].dir.log().contains(&code));
+    assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+    let (line, login) = (format!("DEPLOYMENT SETTINGS TRUST {code}"), ["default", PASSWORD]);
+    wait_until("it has nothing to do", || trust(port, login).contains("Nothing was changed"));
+    assert!(trust(set.proxy(0), login).contains("client port"));
+    let standalone = Server::with(&["--requirepass", PASSWORD]);
+    assert!(trust(standalone.port, login).contains("in no deployment"));
 
-    set.kill_all_but(&[0]);
-    wait_until("the user is in doubt", || query(port, "CONFIG GET dir").is_err());
+    let lose_majority = |set: &mut Deployment| {
+        set.kill_all_but(&[0]);
+        wait_until("the user is in doubt", || query(port, "CONFIG GET dir").is_err());
+    };
+    lose_majority(&mut set);
+    connect(port).ok(&line);
+    set.servers[0].dir.wait_for_log("accepts its users without a majority");
+    set.servers[1..].iter_mut().for_each(Server::restart);
+    expect(port, "DEPLOYMENT SETTINGS TRUST", "VERIFIED");
+    lose_majority(&mut set);
     let mut client = connect(port);
     assert!(client.line(&line).contains(NEEDS_CODE));
-    fs::remove_file(&path).and_then(|()| fs::create_dir(&path)).unwrap();
-    assert!(trust(port, ["default", PASSWORD]).contains("Cannot read"));
+    assert!(trust(set.proxy(0), login).contains("client port"));
+    wait_until("the directory exists", || {
+        fs::remove_file(&path).is_err() && fs::create_dir(&path).is_ok()
+    });
+    assert!(trust(port, login).contains("Cannot read"));
     client.send(&request(&["SHUTDOWN"]));
     assert!(set.servers[0].process.wait().success());
 }
@@ -298,7 +312,13 @@ fn two_removed_servers_that_return_together_do_not_accept_the_former_password() 
     }
     let port = removed[0].port;
     expect(port, "INFO deployment", &format!("port={}", removed[1].port));
-    expect(port, "INFO deployment", "has missed a change");
+    expect(port, "INFO deployment", "deployment_outdated:1");
+    let present = set.servers[0].port;
+    expect(port, "INFO deployment", &format!("deployment_rejected_by:127.0.0.1:{present}"));
+    wait_until("doctor has a remedy", || {
+        let report = doctor(port);
+        report.contains("Do not recover them") && !report.contains("lossless recover")
+    });
     let mut operator = connect(port);
     assert!(operator.line("CONFIG GET port").contains("a peer rejects"));
     assert!(trust(port, ["default", PASSWORD]).contains(TRUSTS));

@@ -226,8 +226,8 @@ impl Node {
                 }
             }
             (b"trust", code @ ([] | [_])) => {
-                match self.trust_users(code.first().copied(), session, cx.now) {
-                    Ok(()) => reply.ok(),
+                match self.trust_users(code.first().copied(), session, cx.now, cx.out) {
+                    Ok(status) => reply.simple(status),
                     Err(error) => reply.error(&error),
                 }
             }

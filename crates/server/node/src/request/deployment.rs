@@ -5,12 +5,14 @@ use super::admit::CommandRejection;
 use super::{Call, RequestContext};
 use crate::node::Node;
 use crate::shared_settings::is_own_user;
-use machine::{Now, Out};
+use machine::{Level, Now, Out};
 use session::acl::DEFAULT_USER;
 use session::{Awaited, Session, gate};
 use store::command::Request;
 use wire::command::{Command, CommandId, Group};
-use wire::proxied::{NOT_IN_SYNC, REJECTED_BY_PEERS, SLOT_CURSOR, UNVERIFIED_USERS};
+use wire::proxied::{
+    NOT_IN_SYNC, REJECTED_BY_PEERS, SLOT_CURSOR, UNVERIFIED_USERS, USERS_VERIFIED,
+};
 use wire::slot::SLOTS;
 
 /// The length of the code for DEPLOYMENT SETTINGS TRUST, in hexadecimal digits.
@@ -117,7 +119,7 @@ impl Node {
 
     /// Whether this server may have been removed before the servers' own user was changed.
     fn is_rejected_member(&self) -> bool {
-        self.is_member() && self.manager.is_rejected()
+        self.is_member() && self.manager.rejected_by().is_some()
     }
 
     /// Whether `deployment-protected-mode` applies. An empty spare has nothing to protect, and has
@@ -156,26 +158,37 @@ impl Node {
         !is_allowed
     }
 
-    /// Runs DEPLOYMENT SETTINGS TRUST. A client whose password may be revoked needs the code.
+    /// Runs DEPLOYMENT SETTINGS TRUST, and returns its reply. A client whose password may be
+    /// revoked needs the code.
     ///
     /// # Errors
-    /// Where the code is.
+    /// Where the code is, or why the command does not apply.
     pub(crate) fn trust_users(
         &mut self,
         code: Option<&[u8]>,
         session: &Session,
         now: Now,
-    ) -> Result<(), String> {
-        let needs_code =
-            !self.verification.is_trusted() && (self.is_protected() || self.doubts(session, now));
-        let has_code = code.is_some_and(|code| self.trust_code.redeem(code));
+        out: &mut Out,
+    ) -> Result<&'static str, String> {
+        if !self.lossless.mode().is_declared() {
+            return Err("ERR This server is in no deployment, so it always trusts its users".into());
+        } else if session.modes.is_proxied {
+            return Err("ERR TRUST applies to one server. Send it to a client port".into());
+        } else if self.has_current_users(now) {
+            return Ok(USERS_VERIFIED);
+        } else if self.verification.is_trusted() {
+            return Ok("OK");
+        }
         self.manager.wake();
-        if needs_code && !has_code {
+        let has_code = code.is_some_and(|code| self.trust_code.redeem(code));
+        if !has_code && (self.is_protected() || self.doubts(session, now)) {
             self.trust_code.prepare(|| self.acl.random_digits(TRUST_CODE_DIGITS));
             return Err(self.trust_code.demand());
         }
         self.verification.set_trusted(true);
-        Ok(())
+        let text = "This server accepts its users without a majority, as requested by";
+        out.log(Level::Warning, format_args!("{text} the client at {}", session.remote()));
+        Ok("OK")
     }
 
     /// Writes that code. A protected server does so in advance, because its disk may fail later.

@@ -6,7 +6,7 @@
 use crate::config::Config;
 use crate::file_owner::FileOwner;
 use lossless::TextFile;
-use machine::{FileError, FileOutput, Instant, Out, Ticket};
+use machine::{FileError, FileOp, FileOutput, Instant, Out, Ticket};
 use session::acl::password_hash;
 use wire::proxied::{TRUST_NEEDS_CODE, trust_file_name};
 
@@ -17,11 +17,18 @@ pub(crate) struct TrustCode {
     revision: u64,
 }
 
+fn submit(op: FileOp, out: &mut Out) -> Ticket {
+    let op = match op {
+        FileOp::Replace { path, data } => FileOp::ReplaceSecret { path, data },
+        other => other,
+    };
+    FileOwner::TrustCode.submit(op, out)
+}
+
 impl TrustCode {
     pub(crate) fn new(config: &Config) -> Self {
         let path = config.pinned_path(&trust_file_name(config.main_port()));
-        let file = TextFile::new(path, |op, out| FileOwner::TrustCode.submit(op, out));
-        TrustCode { code: None, file, revision: 0 }
+        TrustCode { code: None, file: TextFile::new(path, submit), revision: 0 }
     }
 
     /// Creates a code, unless there is one.

@@ -90,11 +90,15 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
         }
         Action::Trust => {
             let mut connection = access.connect(&seed)?;
-            trust::trust(&mut connection)?;
+            let is_applied = trust::trust(&mut connection)?;
             let server = connection.endpoint().to_string();
-            report(&format!("{server} trusts its users until it restarts or reaches a majority."));
+            report(&if is_applied {
+                format!("{server} trusts its users until it restarts or reaches a majority.")
+            } else {
+                format!("Nothing was changed, because {server} reaches a majority.")
+            });
             if options.json {
-                println!("{:#}", json!({"trusted": server}));
+                println!("{:#}", json!({"server": server, "applied": is_applied}));
             }
             return Ok(true);
         }

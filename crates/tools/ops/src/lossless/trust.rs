@@ -1,49 +1,71 @@
 //! `holdfast lossless trust`: sends DEPLOYMENT SETTINGS TRUST with the code in the server's file.
 
 use crate::lossless::error::{Error, Result};
-use client::{Connection, wait_until};
+use client::Connection;
 use std::path::Path;
-use std::time::Duration;
-use std::{fs, io};
-use wire::proxied::{TRUST_NEEDS_CODE, is_trust_file_name};
+use std::time::{Duration, Instant};
+use std::{fs, io, thread};
+use wire::proxied::{TRUST_NEEDS_CODE, USERS_VERIFIED, is_trust_file_name};
 
 /// How long the server may take to write the file.
 const TIMEOUT: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(100);
 
-/// Makes the server accept the users that it has.
-pub(crate) fn trust(connection: &mut Connection) -> Result<()> {
-    let Some(path) = send(connection, None)? else { return Ok(()) };
-    let mut attempt = || match fs::read_to_string(&path) {
-        Ok(text) => Ok(send(connection, Some(text.lines().next_back().unwrap_or_default()))?
-            .map(|_| "has another code".to_owned())),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Some("does not exist".into())),
+/// The server's reply.
+enum Answer {
+    /// It now accepts its users without a majority.
+    Trusts,
+    /// It reaches a majority.
+    Verified,
+    /// It needs the code in this file.
+    NeedsCode(String),
+}
+
+/// Makes the server accept the users that it has. Returns false if it has verified them anyway.
+pub(crate) fn trust(connection: &mut Connection) -> Result<bool> {
+    let deadline = Instant::now() + TIMEOUT;
+    let mut code = None;
+    loop {
+        let path = match send(connection, code.as_deref())? {
+            Answer::Trusts => return Ok(true),
+            Answer::Verified => return Ok(false),
+            Answer::NeedsCode(path) => path,
+        };
+        if Instant::now() >= deadline {
+            let problem = if code.is_some() { "has another code" } else { "does not exist" };
+            return Err(Error::Refused(format!(
+                "{} needs the code in its file {path}. On this host, that file {problem}. Run this \
+                 command on the server's host or in its container. If you already do, the server \
+                 may be unable to write the file: check its log and its disk.",
+                connection.endpoint()
+            )));
+        }
+        thread::sleep(PAUSE);
+        code = read_code(&path)?;
+    }
+}
+
+/// The last line of the file, if that exists.
+fn read_code(path: &str) -> Result<Option<String>> {
+    match fs::read_to_string(path) {
+        Ok(text) => Ok(text.lines().next_back().map(String::from)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(Error::Refused(format!(
             "Cannot read {path}: {}. Run this command as root, or as the server's user.",
             client::reason(&error)
         ))),
-    };
-    let mut obstacle = Ok(None);
-    wait_until(TIMEOUT, || {
-        obstacle = attempt();
-        !matches!(obstacle, Ok(Some(_)))
-    });
-    obstacle?.map_or(Ok(()), |obstacle| {
-        Err(Error::Refused(format!(
-            "{} needs the code in its file {path}, which {obstacle} here. Run this command on that \
-             server's host, or in its container. If you have, check that the server can write the \
-             file.",
-            connection.endpoint()
-        )))
-    })
+    }
 }
 
-/// Sends the command. Returns the path of the file, if the server asks for its code.
-fn send(connection: &mut Connection, code: Option<&str>) -> Result<Option<String>> {
+fn send(connection: &mut Connection, code: Option<&str>) -> Result<Answer> {
     let words = Vec::from_iter(["DEPLOYMENT", "SETTINGS", "TRUST"].into_iter().chain(code));
-    let Err(error) = connection.query(&words) else { return Ok(None) };
-    match requested_file(&error.cause()) {
-        Some(path) => Ok(Some(path.into())),
-        None => Err(Error::Refused(error.to_string())),
+    match connection.query_text(&words) {
+        Ok(reply) if reply == "OK" => Ok(Answer::Trusts),
+        Ok(reply) if reply == USERS_VERIFIED => Ok(Answer::Verified),
+        Ok(reply) => Err(Error::Refused(format!("The server's reply is unexpected: {reply}"))),
+        Err(error) => requested_file(&error.cause())
+            .map(|path| Answer::NeedsCode(path.into()))
+            .ok_or_else(|| Error::Refused(error.to_string())),
     }
 }
 

@@ -219,6 +219,12 @@ impl Node {
         if let Some(text) = self.deployment_state(now) {
             field("deployment_step", &text);
         }
+        if let Some(peer) = self.manager.rejected_by() {
+            field("deployment_rejected_by", peer);
+        }
+        if self.manager.is_outdated() {
+            field("deployment_outdated", &1);
+        }
         if self.shares_settings(now) {
             self.settings_fields(field);
         }

@@ -70,7 +70,7 @@ fn step(report: &mut Report<'_>) {
         _ if !reading.is_member() => {
             ("has not formed", "It forms by itself once that has changed.")
         }
-        Some("waiting") => ("is waiting", "Remove that cause. The manager then continues."),
+        Some("waiting") => ("is waiting", "Correct that problem. The manager then continues."),
         _ => ("is changing", "Wait. To stop the manager, set deployment-paused yes on any server."),
     };
     let is_down = !deployment.serving().any(|shard| deployment.is_served(shard));

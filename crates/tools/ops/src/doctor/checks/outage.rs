@@ -5,6 +5,9 @@ use survey::{Deployment, Kind, Node, Shard};
 const ASYNCHRONOUS: &str = "Writes that the replica has not received are lost";
 const SUPERSEDED: &str = "A recovery has replaced the servers of this shard. Do not recover them \
                           again: run doctor with the address of a recovered server.";
+const OUTDATED: &str = "These servers have missed a change of their deployment, which may have \
+                        replaced them. Do not recover them: run doctor with the address and the \
+                        password of a present server.";
 const TRUST: &str =
     "run holdfast lossless trust HOST:PORT on the host of each running server, and then ";
 
@@ -56,6 +59,10 @@ pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
 pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
     if is_superseded(deployment, shard) {
         return SUPERSEDED.into();
+    }
+    let mut readings = shard.servers().filter_map(|node| deployment.nodes[node].reading());
+    if readings.any(|reading| reading.info.field("deployment_outdated").is_some()) {
+        return OUTDATED.into();
     }
     let mut nodes =
         shard.sentinels.iter().copied().chain(shard.servers()).map(|node| &deployment.nodes[node]);
