@@ -100,8 +100,10 @@ pub(crate) struct PeerState {
     pub(crate) answered: Instant,
     /// The leader that it voted for, and the epoch.
     pub(crate) vote: Option<(String, u64)>,
-    /// When it joined, unless it has since been taken for the replacement of another peer.
-    pub(crate) joined: Option<Instant>,
+    /// This process has received a hello from it.
+    pub(crate) has_sent_hello: bool,
+    /// The peers that it may have replaced: they were missing when it joined, and still are.
+    pub(crate) predecessors: Vec<String>,
 }
 
 impl PeerState {
@@ -113,7 +115,8 @@ impl PeerState {
             primary_down: false,
             answered: now,
             vote: None,
-            joined: None,
+            has_sent_hello: false,
+            predecessors: Vec::new(),
         }
     }
 }

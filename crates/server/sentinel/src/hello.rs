@@ -118,7 +118,10 @@ impl Sentinel {
             }
         }
         if let Some(fellow) = group.peers.get_mut(hello.id) {
-            fellow.hello_received = now;
+            (fellow.hello_received, fellow.has_sent_hello) = (now, true);
+        }
+        for peer in group.peers.values_mut() {
+            peer.predecessors.retain(|id| id != hello.id);
         }
     }
 
@@ -211,8 +214,9 @@ impl Sentinel {
                 self.peers.insert(id.into(), peer);
             }
         }
-        let joined = (!moved && !has_replaced).then_some(now);
-        group.peers.insert(id.into(), PeerState { joined, ..PeerState::new(now) });
+        let is_additional = !moved && !has_replaced;
+        let predecessors = if is_additional { self.missing_peers(group, now) } else { Vec::new() };
+        group.peers.insert(id.into(), PeerState { predecessors, ..PeerState::new(now) });
         let about = Subject::Peer(id, &address);
         let others = self.groups.values().filter(|group| group.peers.contains_key(id)).count();
         if !moved {
@@ -224,18 +228,29 @@ impl Sentinel {
         self.state.save();
     }
 
-    /// Forgets a peer that is down, if another has joined since its last hello. Replaced Sentinels
+    /// The peers that do not seem to run, although they need not count as down yet. One that fails
+    /// only after another has joined is not replaced, or a minority could become a majority.
+    fn missing_peers(&self, group: &Group, now: Instant) -> Vec<String> {
+        let is_silent =
+            |peer: &Peer| peer.link.has_exited() || peer.link.silence(now) > self.periods.ping;
+        let missing = group.peers.iter().filter(|(id, state)| {
+            !state.has_sent_hello || self.peers.get(*id).is_some_and(is_silent)
+        });
+        missing.map(|(id, _)| id.clone()).collect()
+    }
+
+    /// Forgets a peer that is down, if another has joined while it was missing. Replaced Sentinels
     /// would otherwise count as voters until no majority is left. One that returns joins again.
     pub(crate) fn forget_replaced_peer(&mut self, group: &mut Group, out: &mut Out) {
         let (down, up): (Vec<_>, Vec<_>) =
             group.peers.iter().partition(|(_, peer)| peer.sdown.now.is_some());
-        let pair = down.iter().find_map(|(old, peer)| {
-            let (new, _) = up.iter().find(|(_, newer)| newer.joined > Some(peer.hello_received))?;
+        let pair = down.iter().find_map(|(old, _)| {
+            let (new, _) = up.iter().find(|(_, newer)| newer.predecessors.contains(old))?;
             Some(((*old).clone(), (*new).clone()))
         });
         let Some((old, new)) = pair else { return };
         group.peers.remove(&old);
-        group.peers.entry(new.clone()).and_modify(|peer| peer.joined = None);
+        group.peers.entry(new.clone()).and_modify(|peer| peer.predecessors.clear());
         let text =
             format_args!("Forgetting Sentinel {old} of '{}', which {new} has replaced", group.name);
         out.log(Level::Notice, text);

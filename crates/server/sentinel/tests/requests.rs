@@ -109,6 +109,25 @@ impl Bench {
         self.save();
         early + &self.heard()
     }
+
+    /// Delivers the hello of the Sentinel with this number, and lets so many tenths of a second
+    /// pass. No Sentinel answers a PING.
+    fn hello(&mut self, number: u8, tenths: u32) {
+        let hello = format!("10.0.1.{number},26379,id{number},0,db,10.0.0.1,6379,0");
+        self.ask(&format!("PUBLISH __sentinel__:hello {hello}"));
+        for _ in 0..tenths {
+            self.now.mono = self.now.mono + Span::millis(100);
+            self.call(Event::Wake);
+            self.save();
+        }
+        self.heard();
+    }
+
+    /// The numbers of the Sentinels that count as voters.
+    fn peers(&mut self) -> Vec<u8> {
+        let listed = self.ask("SENTINEL SENTINELS db");
+        (1..10).filter(|number| listed.contains(&format!(" id{number} "))).collect()
+    }
 }
 
 #[test]
@@ -122,6 +141,28 @@ fn there_is_one_vote_an_epoch_and_it_outlives_a_restart() {
     // The candidate is not saved, but no second vote is granted in that epoch.
     assert_eq!(again.vote(5, "two"), vote("*", 5));
     assert_eq!(again.vote(6, "two"), vote("two", 6));
+}
+
+#[test]
+fn sentinels_that_fail_right_after_others_have_joined_still_count_as_voters() {
+    let mut bench = Bench::new();
+    (1..=3).for_each(|number| bench.hello(number, 2));
+    bench.hello(4, 400);
+    assert_eq!(bench.peers(), [1, 2, 3, 4]);
+}
+
+#[test]
+fn a_sentinel_replaces_one_that_was_missing_when_it_joined() {
+    let mut bench = Bench::new();
+    bench.hello(1, 0);
+    bench.hello(2, 20);
+    let mut restarted = Bench::with(&bench.file);
+    for bench in [&mut bench, &mut restarted] {
+        bench.hello(3, 1);
+        // This one was only slow.
+        bench.hello(1, 400);
+        assert_eq!(bench.peers(), [1, 3]);
+    }
 }
 
 #[test]
