@@ -199,6 +199,7 @@ impl Manager {
         }
         let is_covered =
             own.settings.zip(sender.settings).is_some_and(|(own, its)| own.covers(its))
+                && (sender.is_established() || own.shard.is_none())
                 && !self.may_be_outdated();
         if let Some(left) = announcement.trusted_until.checked_sub(own.clock).filter(|_| is_covered)
         {
@@ -572,6 +573,32 @@ impl Manager {
             self.logged_problem = Some(text.clone());
         } else if *state == State::Ok && self.logged_problem.take().is_some() {
             out.log(Level::Notice, format_args!("Deployment '{name}' is as declared"));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_spare_cannot_announce_that_the_users_of_a_survivor_are_current() {
+        let member = |run: &str| Report {
+            node: run.into(),
+            run: run.into(),
+            deployment: Some(DeploymentId(1)),
+            settings: Some(Settings::default().stamp()),
+            ..Report::default()
+        };
+        let own = Report { shard: Some(lossless::ShardId(1)), ..member("a") };
+        for has_records in [false, true] {
+            let (sender, status) =
+                (Report { has_records, ..member("b") }, Status::new(State::Ok, ""));
+            let words = Vec::from_iter(Announcement::words(&sender, &status, "", false, 1000));
+            let words = Vec::from_iter(words.iter().map(String::as_bytes));
+            let mut manager = Manager::new(1);
+            manager.on_announcement(Announcement::parse(&words).expect("valid"), &own, Instant(0));
+            assert_eq!(manager.is_verified(Instant(0)), has_records);
         }
     }
 }

@@ -197,6 +197,12 @@ impl Report {
         self.deployment.is_some() && self.deployment == other.deployment
     }
 
+    /// Whether it is in a shard or a witness of one. Any other member may have replaced a server
+    /// that was lost together with a change of the settings.
+    pub(crate) fn is_established(&self) -> bool {
+        self.shard.is_some() || self.has_records
+    }
+
     /// Whether this server is in a later generation of `other`'s deployment.
     pub fn supersedes(&self, other: &Report) -> bool {
         other.deployment.is_some_and(|id| self.former_ids.contains(&id))

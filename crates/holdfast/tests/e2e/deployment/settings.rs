@@ -177,6 +177,30 @@ fn a_deleted_user_cannot_administer_a_server_that_does_not_know_of_the_deletion(
 }
 
 #[test]
+fn empty_replacements_do_not_confirm_the_users_of_a_survivor() {
+    let mut set = Deployment::start(3, "user app on >pw ~* +@all");
+    let away = set.with_role("replica")[0];
+    let (port, others) = (set.servers[away].port, [(away + 1) % 3, (away + 2) % 3]);
+    set.servers[away].process.kill();
+    expect(set.proxy(others[0]), "ACL DELUSER app", "");
+    set.signal(&others, Signal::STOP);
+    for index in others {
+        set.servers[index].process.kill();
+    }
+    set.servers[away].respawn().unwrap();
+    for index in others {
+        set.servers[index] = set.options(set.servers[index].port, "").start();
+    }
+    wait_until("they have joined", || set.with_role("spare").len() == 2);
+    // Each attempt makes the server poll its peers.
+    for _ in 0..100 {
+        let mut app = Client::connect(port);
+        app.ok("AUTH app pw");
+        assert!(app.line("CONFIG GET requirepass").contains("cannot verify"));
+    }
+}
+
+#[test]
 fn a_deleted_user_cannot_announce_that_the_users_are_current() {
     let mut set = Deployment::start(3, "user app on >pw ~* +@all");
     let away = set.with_role("replica")[0];

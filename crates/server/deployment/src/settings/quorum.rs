@@ -108,7 +108,9 @@ impl<'q> Quorum<'q> {
             let is_reliable = !member.may_be_outdated || member.node == self.own.node;
             is_reliable && member.settings.is_none_or(|stamp| own.covers(stamp))
         };
-        self.majority_of_members(agrees).max(self.majority_of(&self.own.witnesses, agrees))
+        let has_shard = self.members().any(|member| member.shard.is_some());
+        self.majority_of_members(|member| (member.is_established() || !has_shard) && agrees(member))
+            .max(self.majority_of(&self.own.witnesses, agrees))
     }
 
     /// Checks that every member that answers has applied this stamp, and the majorities have
