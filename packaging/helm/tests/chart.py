@@ -142,6 +142,13 @@ def mistakes() -> None:
         go_through(release, [("kubectl apply with fewer shards", ANY, procedures.apply_fewer_shards)])
 
 
+def lost_majority() -> None:
+    with installed(Release("lost", "shards=1")) as release:
+        began = time.monotonic()
+        procedures.recover_from_lost_majority(release)
+        report(release, "two volumes lost, and recovered", time.monotonic() - began, ANY)
+
+
 def platform() -> None:
     """A namespace with a quota, and a user ID that the image does not know, as on OpenShift."""
     run("kubectl", "create", "quota", "test", "--hard=limits.cpu=100")
@@ -316,7 +323,7 @@ def job_queues() -> None:
 
 def main() -> None:
     suites = [replica_set, cluster, node_failures, mistakes, platform, upgrade_from_release, dependency]
-    tests = {it.__name__: it for it in (*suites, without_volumes, backups, rotation, job_queues)}
+    tests = {it.__name__: it for it in (*suites, without_volumes, backups, rotation, job_queues, lost_majority)}
     if unknown := set(sys.argv[2:]) - set(tests):
         sys.exit(f"there is no test {unknown.pop()}; choose from {', '.join(tests)}")
     kubernetes.prepare([f"{sys.argv[1]}/{name}.tar" for name in ("new", "old")])

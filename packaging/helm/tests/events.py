@@ -46,12 +46,19 @@ def delete_all_pods(release: Release) -> None:
 
 
 def delete_volume(release: Release) -> None:
-    pod = release.primaries()[0]
-    index = int(pod.rsplit("-", 1)[1])
-    old, release.volumes[index] = release.volumes[index], release.add_volume(index)
-    run("kubectl", "delete", "pvc", f"data-{pod}", "--wait=false")
-    run("kubectl", "delete", "pod", pod)
-    shutil.rmtree(old)
+    delete_with_volumes(release, release.primaries()[:1])
+
+
+def delete_with_volumes(release: Release, pods: list[str], *options: str) -> None:
+    old = []
+    for pod in pods:
+        index = int(pod.rsplit("-", 1)[1])
+        old.append(release.volumes[index])
+        release.volumes[index] = release.add_volume(index)
+        run("kubectl", "delete", "pvc", f"data-{pod}", "--wait=false")
+    run("kubectl", "delete", "pods", *options, *pods)
+    for path in old:
+        shutil.rmtree(path)
 
 
 def scale(release: Release, shards: int, replicas: int) -> None:

@@ -5,6 +5,7 @@ import signal
 
 import redis
 
+from events import delete_with_volumes
 from kubernetes import attempt, get, process_of, run, wait
 from release import CHART, Release
 
@@ -39,6 +40,28 @@ def scale_with_kubectl(release: Release) -> None:
     client = release.connect(release.pods()[f"{release.full_name}-0"])
     wait("the advice", lambda: "start them again" in str(client.info("deployment")["deployment_step"]), 90)
     release.apply("", "--force-conflicts")
+
+
+def recover_from_lost_majority(release: Release) -> None:
+    """Two of three pods lose their volumes. The rest is "Witnesses lost" in docs/operate/outages.md."""
+    survivor, *lost = sorted(release.pods())
+    for pod in lost:
+        os.kill(process_of(pod), signal.SIGSTOP)
+    delete_with_volumes(release, lost, "--grace-period=1")
+
+    def tool(pod: str, line: str) -> list[str]:
+        return ["kubectl", "exec", pod, "--", "holdfast", *line.split()]
+
+    recover = tool(survivor, "lossless recover --witnesses-lost --yes 127.0.0.1:6379")
+    wait("the new pods have joined", lambda: all(release.states()[pod]["deployment_role"] == "spare" for pod in lost), 60)
+    for pod in survivor, *lost:
+        wait("it doubts its users", lambda it=pod: "cannot verify" in attempt(*tool(it, "cli ACL USERS")).stdout, 60)
+    assert "lossless trust" in attempt(*recover).stderr
+    for pod in survivor, *lost:
+        assert "trusts its users" in run(*tool(pod, "lossless trust 127.0.0.1:6379"))
+    run(*recover)
+    release.settle()
+    assert release.connect().get("first") == b"1"
 
 
 def scale_without_volumes(release: Release) -> None:
