@@ -117,8 +117,9 @@ impl Sentinel {
                 self.settle_tie(primary, from, group, now, out);
             }
         }
-        if let Some(fellow) = group.peers.get_mut(hello.id) {
-            (fellow.hello_received, fellow.has_sent_hello) = (now, true);
+        if let Some(sender) = group.peers.get_mut(hello.id) {
+            sender.hello_received = now;
+            sender.has_sent_hello = true;
         }
         for peer in group.peers.values_mut() {
             peer.predecessors.retain(|id| id != hello.id);
