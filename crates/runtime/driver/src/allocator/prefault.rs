@@ -572,9 +572,16 @@ mod tests {
     fn the_arena_grows_in_the_region_and_pages_above_it_get_ready() {
         let (done, grown) = std::sync::mpsc::channel();
         thread::spawn(move || {
+            // An arena that other tests have used may have enough free memory not to grow.
+            super::super::Arena(read_setting(c"arenas.create").unwrap()).enter();
             assert!(start_prefaulting());
             assert!(!start_prefaulting(), "once is enough");
-            let held: Vec<Box<[u8; 3000]>> = (0..10_000).map(|_| Box::new([7; 3000])).collect();
+            let allocate = |_| {
+                // The arena grows elsewhere for as long as a preempted memory thread has the lock.
+                drop(REGION_IN_USE.lock());
+                Box::new([7u8; 3000])
+            };
+            let held: Vec<_> = (0..10_000).map(allocate).collect();
             let region = REGION_IN_USE.lock().unwrap();
             let inside = |at: usize| (region.start..region.end).contains(&at);
             assert!(held.iter().any(|piece| inside((&raw const **piece).addr())));
@@ -587,9 +594,20 @@ mod tests {
             }
         });
         grown.recv().expect("all of that holds");
-        for _ in 0..1_000_000 {
-            let due = REGION_IN_USE.lock().unwrap().due();
-            if due.is_none() {
+        // The memory thread wakes at each new page, which suffices for the least lead.
+        wait_for(|region| region.ready + PAGE > USED.load(Relaxed) + AHEAD.0);
+        // Other tests may have allocated enough for a longer lead, which also needs a server's
+        // periodic reports.
+        wait_for(|region| {
+            want_report();
+            region.due().is_none()
+        });
+    }
+
+    #[track_caller]
+    fn wait_for(is_ready: impl Fn(&mut Region) -> bool) {
+        for _ in 0..20_000_000 {
+            if is_ready(&mut REGION_IN_USE.lock().unwrap()) {
                 return;
             }
             thread::yield_now();
