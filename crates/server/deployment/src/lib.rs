@@ -12,7 +12,7 @@
 //! | `vote` | who manages while no shard is serving |
 //! | `manager` | when to poll, plan and repeat |
 //! | `settings` | the directives and users that all servers share, and how they change |
-//! | `comparison` | what a server learns from a peer that rejects its credentials |
+//! | `comparison` | how a server learns of a recovery from a peer that rejects its credentials |
 //! | `departure` | whether a cluster can do without a node that is stopping |
 //! | `service_watch` | whether the deployment can do without a server that has damaged files |
 //!

@@ -17,10 +17,8 @@ const ORDER_TIMEOUT: Span = Span::secs(5);
 /// The longest reply. The settings have at most half of this.
 const MAX_REPLY: usize = 1 << 20;
 /// The remedies for rejected credentials.
-const SAME_PASSWORD: &str =
-    "Use the same requirepass on all servers, or set masteruser and masterauth";
-const OUTDATED: &str = "This server has missed a change of its deployment. Stop it if it has been \
-                        replaced, and otherwise correct its masterauth";
+const REJECTION_REMEDY: &str = "Use the same requirepass on all servers, or set masteruser and \
+                                masterauth. If this server has been replaced, stop it";
 
 /// How a request has ended. An error completes a sentence that begins with the address.
 pub(crate) enum Outcome {
@@ -256,8 +254,8 @@ impl Link {
                 if let Some((deployment, Some(verdict))) = comparison {
                     findings.record(deployment, verdict);
                 }
-                let remedy = if findings.is_outdated() { OUTDATED } else { SAME_PASSWORD };
-                let why = format!("rejects this server's credentials ({cause}). {remedy}");
+                let why =
+                    format!("rejects this server's credentials ({cause}). {REJECTION_REMEDY}");
                 let outcome = self.fail(why, out);
                 self.rejections = rejections + 1;
                 return outcome;

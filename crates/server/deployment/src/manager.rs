@@ -135,8 +135,8 @@ impl Manager {
         self.due = Instant(0);
     }
 
-    /// This server has found a deployment ID in its state file. It may have been removed while it
-    /// was down, so it asks every peer about that ID before it relies on a majority.
+    /// This server has found a deployment ID in its state file. A recovery may have given it up
+    /// meanwhile, so it asks every peer about that ID before it relies on a majority.
     pub fn resume(&mut self, now: Instant, out: &mut Out) {
         self.first_survey_deadline = Some(now + FIRST_SURVEY);
         self.peers.stop(out);
@@ -199,8 +199,8 @@ impl Manager {
         }
         let is_covered =
             own.settings.zip(sender.settings).is_some_and(|(own, its)| own.covers(its))
-                && (sender.is_established() || own.shard.is_none())
-                && !self.may_be_outdated();
+                && (sender.shard.is_some() || own.is_empty_spare())
+                && !self.may_be_superseded();
         if let Some(left) = announcement.trusted_until.checked_sub(own.clock).filter(|_| is_covered)
         {
             let until = now + Span::millis(left.min(TRUST_TIME.as_millis()));
@@ -280,14 +280,9 @@ impl Manager {
         self.peers.findings.is_superseded()
     }
 
-    /// Whether this server has learnt that it has missed a change of its deployment.
-    pub fn is_outdated(&self) -> bool {
-        self.peers.findings.is_outdated()
-    }
-
-    /// See [`Report::may_be_outdated`].
-    pub fn may_be_outdated(&self) -> bool {
-        self.first_survey_deadline.is_some() || self.is_outdated()
+    /// See [`Report::may_be_superseded`].
+    pub fn may_be_superseded(&self) -> bool {
+        self.first_survey_deadline.is_some() || self.has_found_successor()
     }
 
     /// The members, for decisions about the settings.
@@ -383,16 +378,15 @@ impl Manager {
         begun
     }
 
-    /// Extends the trust in this server's users, unless its majority may consist of former servers.
+    /// Extends the trust in this server's users, unless a recovery may have given it up.
     fn verify_users(&mut self, situation: Situation<'_>, now: Instant) {
         if let Some(deadline) = self.first_survey_deadline {
-            // A member's later settings arrive one round trip after its report.
             self.peers.compare_reports();
             if self.peers.is_complete() || deadline <= now {
                 self.first_survey_deadline = None;
             }
         }
-        if self.may_be_outdated() {
+        if self.may_be_superseded() {
             self.trusted_until = self.trusted_until.min(Some(now));
         } else {
             let verified_at = self.quorum(situation.own, situation.cluster, now).verified_at();
@@ -591,14 +585,14 @@ mod tests {
             ..Report::default()
         };
         let own = Report { shard: Some(lossless::ShardId(1)), ..member("a") };
-        for has_records in [false, true] {
-            let (sender, status) =
-                (Report { has_records, ..member("b") }, Status::new(State::Ok, ""));
+        for shard in [None, own.shard] {
+            let sender = Report { shard, has_records: true, ..member("b") };
+            let status = Status::new(State::Ok, "");
             let words = Vec::from_iter(Announcement::words(&sender, &status, "", false, 1000));
             let words = Vec::from_iter(words.iter().map(String::as_bytes));
             let mut manager = Manager::new(1);
             manager.on_announcement(Announcement::parse(&words).expect("valid"), &own, Instant(0));
-            assert_eq!(manager.is_verified(Instant(0)), has_records);
+            assert_eq!(manager.is_verified(Instant(0)), shard.is_some());
         }
     }
 }

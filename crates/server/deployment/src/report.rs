@@ -151,6 +151,8 @@ report! {
     witnesses: Vec<WitnessRef>,
     /// These are being changed.
     is_changing_witnesses: bool,
+    /// The shard's witnesses, while a majority of them answers and knows of no later record.
+    current_witnesses: Vec<WitnessRef>,
     /// Its ID as a witness.
     witness: Option<WitnessId>,
     /// As a witness, it stores a shard that has had a replica.
@@ -173,8 +175,8 @@ report! {
     settings: Option<Stamp>,
     /// The settings that it has on disk.
     saved_settings: Stamp,
-    /// It has missed a change, or has not finished asking its peers whether it has.
-    may_be_outdated: bool,
+    /// A recovery has given it up, or it has not finished asking its peers whether one has.
+    may_be_superseded: bool,
     /// They include users.
     overrides_users: bool,
     /// It polls a member whose release has no settings.
@@ -201,6 +203,11 @@ impl Report {
     /// that was lost together with a change of the settings.
     pub(crate) fn is_established(&self) -> bool {
         self.shard.is_some() || self.has_records
+    }
+
+    /// Whether it is in no shard, and is known to have no data.
+    pub(crate) fn is_empty_spare(&self) -> bool {
+        self.shard.is_none() && !self.has_data && !self.is_starting
     }
 
     /// Whether this server is in a later generation of `other`'s deployment.

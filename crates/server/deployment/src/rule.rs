@@ -36,6 +36,8 @@ pub(crate) enum Rule {
     SavedByMajority,
     /// A revocation is confirmed only when no silent server can still trust its old users.
     OutlastTrust,
+    /// Users are verified only by the current witnesses, or together with a serving primary.
+    CurrentWitnesses,
 }
 
 #[cfg(test)]

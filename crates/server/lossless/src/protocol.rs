@@ -355,6 +355,13 @@ impl Protocol {
         let is_ok = |witness: &WitnessRef| self.witness_state(witness, now) == WitnessState::Ok;
         self.record.as_ref().is_some_and(|record| record.has_quorum(is_ok))
     }
+
+    /// The shard's witnesses, if a majority of them answers and knows of no later record. Witnesses
+    /// that have been replaced are never such a majority, because most of them know of that.
+    pub fn current_witnesses(&self, copy: CopyId, now: Instant) -> &[WitnessRef] {
+        let newest = self.views.newest(copy, |answer| now.since(answer.asked) <= MAX_AGE);
+        newest.filter(|record| record.is_enabled).map_or(&[], Record::witnesses)
+    }
 }
 
 /// Commands of the server.

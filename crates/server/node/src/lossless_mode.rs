@@ -29,7 +29,7 @@ use keeper_link::KeeperLink;
 use lossless::{
     Address, CopyId, DataOffsets, DataTerm, DeploymentId, Disk, Event, Facts, Identity, Links,
     LoadedData, LocalCopy, Member, Membership, Motive, Origin, Protocol, Record, Role, Sickness,
-    State, StateFile, Tenure,
+    State, StateFile, Tenure, WitnessRef,
 };
 use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Rng, Span, Ticket};
 use replicas::Followers;
@@ -215,9 +215,17 @@ impl LosslessMode {
         self.stage == Stage::Loading
     }
 
-    /// Tells the witnesses that this copy is being loaded, so that a candidate waits for it.
+    /// Tells the witnesses that this copy is being loaded, so that a candidate waits for it. A
+    /// server that is superseded meanwhile saves that instead.
     pub(crate) fn announce_loading(&mut self, is_damaged: bool, now: Instant, out: &mut Out) {
-        self.protocol.announce_loading(self.identity.as_ref(), self.copy.id(), is_damaged, now);
+        let supersession = self.mode.supersession();
+        if supersession.is_none() {
+            self.protocol.announce_loading(self.identity.as_ref(), self.copy.id(), is_damaged, now);
+        } else if let Some(file) = &mut self.file {
+            // The rest of the file describes the data, and must not change until that is loaded.
+            file.save(State { supersession, ..file.state().clone() }, now, out);
+            self.protocol.disconnect();
+        }
         self.links.advance(&mut self.protocol, now, out);
         self.due = Some(now + IDLE_PERIOD);
     }
@@ -309,6 +317,11 @@ impl LosslessMode {
     /// Whether this node's copy is in the in-sync set, as far as it knows.
     pub(crate) fn is_in_sync(&self) -> bool {
         self.protocol.is_listed(self.copy.id())
+    }
+
+    /// See [`Protocol::current_witnesses`].
+    pub(crate) fn current_witnesses(&self, now: Instant) -> &[WitnessRef] {
+        self.protocol.current_witnesses(self.copy.id(), now)
     }
 
     /// Whether the copy acknowledges nothing and is unlikely to do so soon, as on a full disk. It
@@ -410,8 +423,8 @@ impl LosslessMode {
     /// When [`LosslessMode::advance`] has to be called.
     #[inline]
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        let is_announcing = || self.is_enrolled() && self.mode.supersession().is_none();
-        self.due.filter(|_| self.stage == Stage::Running || (self.is_loading() && is_announcing()))
+        self.due
+            .filter(|_| self.stage == Stage::Running || (self.is_loading() && self.is_enrolled()))
     }
 
     /// Has the protocol advanced at the end of this event-loop iteration.

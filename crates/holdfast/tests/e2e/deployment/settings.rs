@@ -336,7 +336,6 @@ fn two_removed_servers_that_return_together_do_not_accept_the_former_password() 
     }
     let port = removed[0].port;
     expect(port, "INFO deployment", &format!("port={}", removed[1].port));
-    expect(port, "INFO deployment", "deployment_outdated:1");
     let present = set.servers[0].port;
     expect(port, "INFO deployment", &format!("deployment_rejected_by:127.0.0.1:{present}"));
     wait_until("doctor has a remedy", || {

@@ -421,7 +421,11 @@ fn removal_case(rule: Rule) -> (World, &'static str) {
             let cluster = World::formed(6, 2, 2).with_all(|report| report.shape.replicas = 1);
             (cluster.stopping(&[0, 1], false), "Removing")
         }
-        Rule::StayWhileNeeded | Rule::ReserveFirst | Rule::SavedByMajority | Rule::OutlastTrust => {
+        Rule::StayWhileNeeded
+        | Rule::ReserveFirst
+        | Rule::SavedByMajority
+        | Rule::OutlastTrust
+        | Rule::CurrentWitnesses => {
             unreachable!("other tests remove {rule:?}")
         }
     }

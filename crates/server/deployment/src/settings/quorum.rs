@@ -1,7 +1,9 @@
 //! What the reports of the members prove about the settings.
 //!
 //! A change is saved by a majority of the members, and by a majority of each shard's witnesses.
-//! So a server has every confirmed change if either majority has none that it lacks.
+//! So a server has every confirmed change if either majority has none that it lacks. Servers that
+//! have been replaced may still take themselves for such a majority, so it needs proof of being
+//! current.
 
 use super::Stamp;
 use crate::observation::ClusterNode;
@@ -105,12 +107,23 @@ impl<'q> Quorum<'q> {
             .filter(|_| self.own.deployment.is_some() && !self.own.is_superseded)?;
         let agrees = |member: &Report| {
             // The caller has later knowledge of this server than its report has.
-            let is_reliable = !member.may_be_outdated || member.node == self.own.node;
+            let is_reliable = !member.may_be_superseded || member.node == self.own.node;
             is_reliable && member.settings.is_none_or(|stamp| own.covers(stamp))
         };
-        let has_shard = self.members().any(|member| member.shard.is_some());
-        self.majority_of_members(|member| (member.is_established() || !has_shard) && agrees(member))
-            .max(self.majority_of(&self.own.witnesses, agrees))
+        let is_empty = self.own.is_empty_spare();
+        let has_shard = |member: &Report| member.shard.is_some() || member.has_records && !is_empty;
+        if !self.members().any(has_shard) {
+            return self.majority_of_members(agrees);
+        }
+        let by_witnesses =
+            self.members().filter_map(|member| self.majority_of(&member.current_witnesses, agrees));
+        // The witnesses of an adopted shard need not be members, and release 0.3 reports no current
+        // ones. Its lease proves that a primary has not been replaced.
+        let is_current =
+            self.members().any(|member| member.is_serving) || !Rule::CurrentWitnesses.applies();
+        let by_members = self
+            .majority_of_members(|member| is_current && member.is_established() && agrees(member));
+        by_witnesses.chain(by_members).max()
     }
 
     /// Checks that every member that answers has applied this stamp, and the majorities have

@@ -4,7 +4,7 @@ use super::quorum::{Quorum, TRUST_TIME};
 use super::*;
 use crate::report::Report;
 use crate::rule::{REMOVED, Rule};
-use lossless::DeploymentId;
+use lossless::{DeploymentId, ShardId, WitnessId, WitnessRef};
 use machine::{Instant, Span};
 
 #[derive(Default)]
@@ -122,6 +122,47 @@ fn a_silent_server_has_stopped_trusting_its_users_when_a_revocation_is_confirmed
         }
         servers.now > verified + TRUST_TIME
     });
+}
+
+#[test]
+fn a_majority_of_replaced_servers_does_not_verify_its_users() {
+    needs(Rule::CurrentWitnesses, |servers| {
+        servers.quorum(&copies(servers)).verified_at().is_none()
+    });
+}
+
+/// The reports of two servers that are copies and witnesses.
+fn copies(servers: &Servers) -> [Report; 2] {
+    [0, 1].map(|number| Report {
+        shard: Some(ShardId(1)),
+        witness: Some(WitnessId(number as u64)),
+        ..servers.report(number)
+    })
+}
+
+#[test]
+fn users_are_verified_by_the_current_witnesses_or_together_with_a_serving_primary() {
+    let servers = Servers::default();
+    let mut reports = copies(&servers);
+    for (witnesses, is_serving, is_verified) in [
+        ("0@a:1 1@b:1 2@c:1", false, true),
+        ("1@b:1 3@d:1 4@e:1", false, false),
+        ("1@b:1 3@d:1 4@e:1", true, true),
+    ] {
+        reports[1].current_witnesses = witnesses.split(' ').filter_map(WitnessRef::parse).collect();
+        reports[1].is_serving = is_serving;
+        assert_eq!(servers.quorum(&reports).verified_at().is_some(), is_verified, "{witnesses}");
+    }
+}
+
+#[test]
+fn a_server_with_the_data_of_an_ended_shard_needs_the_current_witnesses_too() {
+    let servers = Servers::default();
+    let mut reports = [0, 1].map(|number| Report { has_records: true, ..servers.report(number) });
+    for has_data in [false, true] {
+        reports[0].has_data = has_data;
+        assert_eq!(servers.quorum(&reports).verified_at().is_none(), has_data);
+    }
 }
 
 #[test]

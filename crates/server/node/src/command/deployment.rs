@@ -68,7 +68,7 @@ impl Node {
             return answer(Err("ERR syntax error"), session, cx);
         };
         let verdict = Verdict::of(&self.own_report(cx.now), deployment);
-        Reply::new(cx.buffer, session.protocol).bulk(verdict.to_string().as_bytes());
+        Reply::new(cx.buffer, session.protocol).bulk(verdict.name().as_bytes());
     }
 
     /// `DEPLOYMENT ORDER clock argument ...`.

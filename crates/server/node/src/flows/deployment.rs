@@ -170,7 +170,9 @@ impl Node {
 
     /// Stops a member if the reports show a later generation, or its own original.
     fn check_generation(&mut self, own: &Report, now: Now, out: &mut Out) {
-        if !self.is_member() || own.is_starting {
+        // This is saved at once, because the server may restart before it has loaded its data.
+        let is_given_up = own.shard.is_some() && self.manager.has_found_successor();
+        if !self.is_member() || own.is_starting && !is_given_up {
             return;
         }
         let polled = self.manager.reports().map(|(_, report)| report);

@@ -2,7 +2,7 @@
 
 use machine::{Address, Span};
 use node::config::{Admission, Config, Repl};
-use node::{Node, Setup};
+use node::{Node, Setup, SharedSettings};
 use sim::local_client::{ClientQueue, LocalClient};
 use sim::{HostId, World};
 use std::cell::RefCell;
@@ -16,10 +16,14 @@ pub(crate) use sim::local_client::request as line;
 /// The requests and replies of a simulated client.
 pub(crate) type Client = Rc<RefCell<ClientQueue>>;
 
+/// The content of the settings file with which a server starts.
+type SettingsFile = Rc<RefCell<Option<Vec<u8>>>>;
+
 pub(crate) struct Deployment {
     pub(crate) world: World,
     pub(crate) hosts: Vec<HostId>,
     pub(crate) machines: Vec<Address>,
+    settings_files: Vec<SettingsFile>,
     clients: HostId,
     desks: Vec<Client>,
     chatters: Vec<Client>,
@@ -52,16 +56,26 @@ pub(crate) fn with_replica(config: &mut Config) {
     }
 }
 
-fn machine(number: usize, seed: u64, adjust: impl Fn(&mut Config)) -> Box<Node> {
+fn machine(
+    number: usize,
+    seed: u64,
+    adjust: impl Fn(&mut Config),
+    settings_file: &SettingsFile,
+) -> Box<Node> {
     let mut config = config(number);
     adjust(&mut config);
-    Box::new(Node::new(Setup {
+    let settings = match &*settings_file.borrow() {
+        Some(content) => SharedSettings::load(content, &mut config).expect("a valid file").0,
+        None => SharedSettings::new(&config),
+    };
+    let setup = Setup {
         config,
         secret: u128::from(seed).to_le_bytes(),
         run_id: format!("{seed:040x}"),
         control: Address(0),
         proxy: None,
-    }))
+    };
+    Box::new(Node::new(setup).with_settings(settings))
 }
 
 pub(crate) fn request(words: &[&[u8]]) -> Vec<u8> {
@@ -134,14 +148,18 @@ impl Deployment {
         let mut world = World::new(seed);
         let clients = world.host("clients", ip(200));
         let hosts: Vec<_> = (0..count).map(|n| world.host(&format!("s{n}"), ip(n))).collect();
-        let machines = hosts.iter().enumerate();
+        let settings_files: Vec<_> = (0..count).map(|_| SettingsFile::default()).collect();
+        let machines = hosts.iter().zip(settings_files.clone()).enumerate();
         let machines: Vec<_> = machines
-            .map(|(n, host)| world.start(*host, move |seed| machine(n, seed, adjust)))
+            .map(|(n, (host, file))| {
+                world.start(*host, move |seed| machine(n, seed, adjust, &file))
+            })
             .collect();
         let mut deployment = Deployment {
             world,
             hosts,
             machines,
+            settings_files,
             clients,
             desks: Vec::new(),
             chatters: Vec::new(),
@@ -188,6 +206,13 @@ impl Deployment {
         }
     }
 
+    /// Starts a server that is down, with the settings that it has saved.
+    pub(crate) fn start_again(&mut self, server: usize) {
+        let saved = self.world.file(self.hosts[server], &SharedSettings::file_name(6379));
+        *self.settings_files[server].borrow_mut() = saved.map(Vec::from);
+        self.world.restart(self.machines[server]);
+    }
+
     /// Kills and restarts a server. Its replication offset may go back to that of its saved data.
     pub(crate) fn restart(&mut self, server: usize) {
         self.restart_after(server, Span::millis(100));
@@ -197,7 +222,7 @@ impl Deployment {
     pub(crate) fn restart_after(&mut self, server: usize, pause: Span) {
         self.world.kill(self.machines[server]);
         self.world.run_for(pause);
-        self.world.restart(self.machines[server]);
+        self.start_again(server);
         self.offsets.retain(|(of, _), _| *of != server);
         // The client does not know yet that its connection is gone.
         self.try_ask(server, line("PING"));

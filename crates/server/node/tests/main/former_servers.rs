@@ -1,4 +1,4 @@
-//! Two servers that a deployment has replaced return together, with a majority among themselves
+//! Two servers that a deployment no longer has return together, with a majority among themselves
 //! and with a password that has since been revoked.
 
 use crate::deployment::{Deployment, ip, line, replies};
@@ -10,17 +10,20 @@ const PRESENT: usize = 0;
 const FORMER: [usize; 2] = [1, 2];
 /// The members at the start, and after each replacement.
 const MEMBERS: [[usize; 3]; 3] = [[0, 1, 2], [0, 2, 3], [0, 3, 4]];
+/// Enough to make every member a copy.
+const ALL_COPIES: &str = "2";
 
 fn peers(members: [usize; 3]) -> String {
     members.map(|server| format!("{}:6379", ip(server))).join(" ")
 }
 
-fn configure(config: &mut Config) {
+fn configure(config: &mut Config, replicas: &str) {
     let is_own = |server: &usize| ip(*server).to_string() == config.bind;
     let members = MEMBERS.into_iter().find(|members| members.iter().any(is_own));
     for (name, value) in [
         ("deployment-name", "shop"),
         ("deployment-peers", &peers(members.expect("its peers"))),
+        ("deployment-replicas", replicas),
         ("deployment-protected-mode", "yes"),
         ("requirepass", "old"),
     ] {
@@ -29,10 +32,9 @@ fn configure(config: &mut Config) {
     config.admission.acl.declare_user(b"app", &[b"on", b">old", b"+@all"]).expect("valid rules");
 }
 
-/// Replaces the former servers, which are down afterwards, and changes the passwords of `app`
-/// and of this user.
-fn replaced(user: &str) -> Deployment {
-    let mut d = Deployment::with(1, 5, configure);
+/// Replaces the former servers one after the other. They are down afterwards.
+fn replaced(replicas: &'static str) -> Deployment {
+    let mut d = Deployment::with(1, 5, move |config| configure(config, replicas));
     d.world.pause(d.machines[3]);
     d.world.pause(d.machines[4]);
     for (step, members) in MEMBERS.into_iter().enumerate() {
@@ -52,79 +54,161 @@ fn replaced(user: &str) -> Deployment {
         d.world.run_for(Span::secs(20));
         d.wait(PRESENT, "deployment_state", "ok");
     }
-    d.ask(PRESENT, "DEPLOYMENT PROXIED");
-    assert_eq!(d.ask(PRESENT, "ACL SETUSER app resetpass >new"), "OK");
-    d.ask(PRESENT, "DEPLOYMENT PROXIED OFF");
-    if user == "default" {
-        for server in MEMBERS[2] {
-            assert_eq!(d.ask(server, "CONFIG SET requirepass new"), "OK");
-        }
-    }
     d
 }
 
-/// Tries the old password on the former servers throughout their start and the next seconds.
-/// Returns whether it has worked.
-fn accepts_old_password(d: &mut Deployment, user: &str) -> bool {
-    let requests = [line(&format!("AUTH {user} old")), line("CONFIG GET port")].concat();
-    let mut clients = Vec::new();
+/// The founders, of which the former servers have saved this many keys, and are down. They need a
+/// second to load each key.
+fn crashed(keys: usize) -> Deployment {
+    let mut d = Deployment::with(1, 3, |config| {
+        configure(config, ALL_COPIES);
+        config.rdb.key_load_delay = 1_000_000;
+        config.apply("rdbcompression", &["no"]).expect("a valid directive");
+    });
+    d.world.run_for(Span::secs(20));
+    assert_eq!(d.ask(PRESENT, "AUTH old"), "OK");
+    d.wait(PRESENT, "deployment_state", "ok");
+    for key in 0..keys {
+        assert_eq!(d.ask(PRESENT, &format!("SET {key} {}", "x".repeat(2000))), "OK");
+    }
+    for server in FORMER {
+        assert_eq!(d.ask_all(server, &["AUTH old", "SAVE"]), "OK");
+    }
+    kill(&mut d, &FORMER);
+    d
+}
+
+/// The same after a recovery has given up the former servers, and the password has changed.
+fn given_up(keys: usize) -> Deployment {
+    let mut d = crashed(keys);
+    d.ask(PRESENT, "LOSSLESS RECOVER 1.00000000000000aa KEEP");
+    d.wait(PRESENT, "deployment_id", "00000000000000aa");
+    assert_eq!(d.ask(PRESENT, "CONFIG SET requirepass new"), "OK");
+    d
+}
+
+/// Tries the old password of both users on these servers, throughout their start and the next
+/// seconds. Returns the users for which it has worked.
+fn accepted_users(d: &mut Deployment, servers: [usize; 2]) -> Vec<&'static str> {
+    let mut clients = [("app", Vec::new()), ("default", Vec::new())];
     for pause in (0..100).map(Span::millis) {
-        clients.extend(FORMER.map(|server| d.send(server, requests.clone())));
+        for (user, clients) in &mut clients {
+            let requests = [line(&format!("AUTH {user} old")), line("CONFIG GET port")].concat();
+            clients.extend(servers.map(|server| d.send(server, requests.clone())));
+        }
         d.world.run_for(pause);
     }
     d.world.run_for(Span::secs(1));
-    clients.iter().flat_map(replies).any(|reply| reply == "port 6379")
+    let accepted = clients
+        .into_iter()
+        .filter(|(_, clients)| clients.iter().flat_map(replies).any(|reply| reply == "port 6379"));
+    accepted.map(|(user, _)| user).collect()
 }
 
-/// Only [`PRESENT`] is left to tell them of the change.
-fn start_former_servers(d: &mut Deployment) {
-    d.world.kill(d.machines[3]);
-    d.world.kill(d.machines[4]);
-    for server in FORMER {
-        d.world.restart(d.machines[server]);
+#[track_caller]
+fn assert_refused(d: &mut Deployment) {
+    assert_eq!(accepted_users(d, FORMER), [""; 0]);
+}
+
+fn start(d: &mut Deployment, servers: [usize; 2]) {
+    for server in servers {
+        d.start_again(server);
     }
 }
 
-#[test]
-fn they_wait_for_a_distant_present_server_and_remember_its_reply() {
-    for user in ["default", "app"] {
-        let mut d = replaced(user);
-        for server in FORMER {
-            d.world.link(d.hosts[PRESENT], d.hosts[server]).latency = Span::millis(200).0;
-        }
-        start_former_servers(&mut d);
-        assert!(!accepts_old_password(&mut d, user), "{user}");
-        d.world.kill(d.machines[PRESENT]);
-        assert!(!accepts_old_password(&mut d, user), "{user}");
+fn kill(d: &mut Deployment, servers: &[usize]) {
+    for &server in servers {
+        d.world.kill(d.machines[server]);
     }
 }
 
+/// With one replica, only the witness file of the second former server has the change.
 #[test]
-fn one_that_reaches_a_present_server_gives_the_other_no_majority() {
-    let mut d = replaced("default");
-    d.world.cut(d.hosts[PRESENT], d.hosts[FORMER[0]]);
-    start_former_servers(&mut d);
-    assert!(!accepts_old_password(&mut d, "default"));
+fn replaced_servers_trust_no_user_although_they_never_reach_a_present_server() {
+    for replicas in [ALL_COPIES, "1"] {
+        let mut d = replaced(replicas);
+        kill(&mut d, &MEMBERS[2]);
+        start(&mut d, FORMER);
+        assert_refused(&mut d);
+    }
+}
+
+/// Such a change leaves no trace in the deployment's settings.
+#[test]
+fn replaced_servers_refuse_a_password_that_was_changed_on_each_server() {
+    let mut d = replaced(ALL_COPIES);
+    for server in MEMBERS[2] {
+        assert_eq!(d.ask(server, "CONFIG SET requirepass new"), "OK");
+    }
+    start(&mut d, FORMER);
+    assert_refused(&mut d);
 }
 
 #[test]
-fn they_are_protected_before_they_have_read_their_state_files() {
-    let mut d = replaced("default");
+fn replaced_servers_are_protected_before_they_have_read_their_state_files() {
+    let mut d = replaced(ALL_COPIES);
+    kill(&mut d, &MEMBERS[2]);
     for server in FORMER {
         d.world.stall_disk(d.hosts[server], Span::secs(3));
     }
-    start_former_servers(&mut d);
-    assert!(!accepts_old_password(&mut d, "default"));
+    start(&mut d, FORMER);
+    assert_refused(&mut d);
 }
 
-/// This is also the state of a healthy deployment after a power failure that one host has not
-/// survived.
+/// The shard has lost its data, so no primary serves.
 #[test]
-fn a_peer_that_never_answers_does_not_stop_their_majority() {
-    let mut d = replaced("default");
-    for server in FORMER {
-        d.world.cut(d.hosts[PRESENT], d.hosts[server]);
+fn a_majority_of_the_present_servers_trusts_its_users_after_all_have_crashed() {
+    for replicas in [ALL_COPIES, "1"] {
+        let mut d = replaced(replicas);
+        kill(&mut d, &MEMBERS[2]);
+        start(&mut d, [3, 4]);
+        assert_eq!(accepted_users(&mut d, [4, 4]), ["app", "default"], "{replicas}");
     }
-    start_former_servers(&mut d);
-    assert!(accepts_old_password(&mut d, "default") && accepts_old_password(&mut d, "app"));
+}
+
+#[test]
+fn a_majority_trusts_its_users_while_it_loads_its_data() {
+    let mut d = crashed(60);
+    kill(&mut d, &[PRESENT]);
+    start(&mut d, FORMER);
+    assert_eq!(accepted_users(&mut d, FORMER), ["app", "default"]);
+    assert_eq!(d.ask(FORMER[0], "AUTH old"), "OK");
+    assert_eq!(d.info(FORMER[0], "loading"), "1");
+}
+
+#[test]
+fn given_up_servers_wait_for_a_distant_successor_and_remember_its_reply_after_a_restart() {
+    let mut d = given_up(0);
+    for server in FORMER {
+        d.world.link(d.hosts[PRESENT], d.hosts[server]).latency = Span::millis(200).0;
+    }
+    start(&mut d, FORMER);
+    assert_refused(&mut d);
+    kill(&mut d, &MEMBERS[0]);
+    start(&mut d, FORMER);
+    assert_refused(&mut d);
+}
+
+#[test]
+fn a_given_up_server_that_reaches_the_successor_gives_the_other_no_majority() {
+    let mut d = given_up(0);
+    d.world.cut(d.hosts[PRESENT], d.hosts[FORMER[0]]);
+    d.world.link(d.hosts[PRESENT], d.hosts[FORMER[1]]).latency = Span::millis(200).0;
+    d.start_again(FORMER[0]);
+    d.world.run_for(Span::secs(2));
+    d.start_again(FORMER[1]);
+    assert_refused(&mut d);
+}
+
+#[test]
+fn given_up_servers_remember_a_reply_that_arrives_while_they_load_their_data() {
+    let mut d = given_up(60);
+    start(&mut d, FORMER);
+    assert_refused(&mut d);
+    assert_eq!(d.ask(FORMER[0], "AUTH old"), "OK");
+    assert_eq!(d.info(FORMER[0], "loading"), "1");
+    kill(&mut d, &MEMBERS[0]);
+    start(&mut d, FORMER);
+    d.world.run_for(Span::secs(70));
+    assert_refused(&mut d);
 }

@@ -157,7 +157,7 @@ pub(super) static ROWS: [Command; 107] = [
         "Commands of a deployment that manages itself.",
     ),
     command(Id::DeploymentCompare, "compare", 3, HANDSHAKE | NO_AUTH | SKIP_MONITOR, NONE)
-        .about("7.2.4", "O(N)", "Tells a server that cannot authenticate whether it is outdated.")
+        .about("7.2.4", "O(N)", "Tells an unauthenticated server whether it is superseded.")
         .within(Id::Deployment),
     command(Id::DeploymentHelp, "help", 2, LOADING | STALE, NONE)
         .about("7.2.4", "O(1)", "Describes the subcommands.")

@@ -73,7 +73,7 @@ impl Node {
             witness: self.witness.id().filter(|_| !is_clone),
             has_records: self.witness.has_replicated_shard(),
             balanced_for: membership.map_or(0, |membership| membership.balanced_for),
-            may_be_outdated: self.manager.may_be_outdated(),
+            may_be_superseded: self.manager.may_be_superseded(),
             has_older_peers: self.has_older_peers(),
             pollers: self.unknown_pollers(now.mono),
             has_silent_replica: self.has_silent_replica(now.mono),
@@ -142,6 +142,7 @@ impl Node {
         report.is_lost = protocol.is_vacant() && !report.is_in_sync && !report.is_starting;
         report.copies = record.members.iter().map(|member| member.identity.name()).collect();
         report.witnesses = record.witnesses().to_vec();
+        report.current_witnesses = self.lossless.current_witnesses(now).to_vec();
         report.is_changing_witnesses = protocol.tenure().is_some_and(Tenure::is_changing_witnesses);
     }
 
@@ -221,9 +222,6 @@ impl Node {
         }
         if let Some(peer) = self.manager.rejected_by() {
             field("deployment_rejected_by", peer);
-        }
-        if self.manager.is_outdated() {
-            field("deployment_outdated", &1);
         }
         if self.shares_settings(now) {
             self.settings_fields(field);

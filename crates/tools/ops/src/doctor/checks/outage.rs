@@ -5,9 +5,9 @@ use survey::{Deployment, Kind, Node, Shard};
 const ASYNCHRONOUS: &str = "Writes that the replica has not received are lost";
 const SUPERSEDED: &str = "A recovery has replaced the servers of this shard. Do not recover them \
                           again: run doctor with the address of a recovered server.";
-const OUTDATED: &str = "These servers have missed a change of their deployment, which may have \
-                        replaced them. Do not recover them: run doctor with the address and the \
-                        password of a present server.";
+const REJECTED: &str = "rejects the credentials of these servers, which may have been replaced. Do \
+                        not recover them: run doctor with that address and its password. If that \
+                        server is unrelated, stop it first.";
 const TRUST: &str =
     "run holdfast lossless trust HOST:PORT on the host of each running server, and then ";
 
@@ -61,8 +61,8 @@ pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
         return SUPERSEDED.into();
     }
     let mut readings = shard.servers().filter_map(|node| deployment.nodes[node].reading());
-    if readings.any(|reading| reading.info.field("deployment_outdated").is_some()) {
-        return OUTDATED.into();
+    if let Some(peer) = readings.find_map(|reading| reading.info.field("deployment_rejected_by")) {
+        return format!("{peer} {REJECTED}");
     }
     let mut nodes =
         shard.sentinels.iter().copied().chain(shard.servers()).map(|node| &deployment.nodes[node]);
