@@ -73,8 +73,10 @@ fn plan(seen: &Observation<'_>) -> Planned {
     witnesses::spread(seen, &layout)?;
     copies::forget(seen)?;
     exchange::begin(seen, &layout)?;
-    slots::spread_primaries(seen, &layout)?;
+    // A sick primary that has been replaced is in sync until the next write. One sick host must
+    // not cause a second failover.
     seen.nodes.iter().copied().try_for_each(check_sickness)?;
+    slots::spread_primaries(seen, &layout)?;
     seen.absent.first().map_or(Ok(()), |absent| Err(Next::Problem(absent.why.clone())))
 }
 

@@ -8,7 +8,7 @@ use crate::observation::{Absent, Node, Observation};
 use crate::order::Order;
 use crate::report::Report;
 use crate::rule::{REMOVED, Rule};
-use lossless::{Address, DeploymentId, ShardId, WitnessId, WitnessRef};
+use lossless::{Address, DeploymentId, ShardId, Sickness, WitnessId, WitnessRef};
 use machine::{Instant, Span};
 
 /// Server `n` is on the host `hn`, and has the node ID `n`. Server 0 plans.
@@ -445,6 +445,15 @@ fn every_rule_is_needed() {
             assert_eq!(is_harmful, removed.is_some(), "{rule:?} without {removed:?}: {next:?}");
         }
     }
+}
+
+#[test]
+fn primaries_are_not_spread_while_a_server_is_sick() {
+    let crowded = World::formed(6, 2, 2).with_all(|report| {
+        report.zone = (report.node.parse::<usize>().unwrap() % 3).to_string();
+    });
+    crowded.expect("step: Failing over");
+    crowded.with(5, |report| report.sickness = Some(Sickness::DiskFailed)).expect("problem: h5:1");
 }
 
 #[test]
