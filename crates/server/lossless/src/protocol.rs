@@ -362,6 +362,14 @@ impl Protocol {
         let newest = self.views.newest(copy, |answer| now.since(answer.asked) <= MAX_AGE);
         newest.filter(|record| record.is_enabled).map_or(&[], Record::witnesses)
     }
+
+    /// Whether a witness has a later record with other witnesses, of which no majority answers.
+    pub fn has_outdated_witnesses(&self, copy: CopyId, now: Instant) -> bool {
+        let Some(own) = &self.record else { return false };
+        let mut later = self.views.records().filter(|read| read.position() > own.position());
+        later.any(|read| read.witness_sets != own.witness_sets)
+            && self.current_witnesses(copy, now).is_empty()
+    }
 }
 
 /// Commands of the server.

@@ -125,7 +125,8 @@ impl Shard {
             data_term: number("lossless_data_term"),
             earlier_data_term: number("lossless_earlier_data_term"),
             has_witness_majority: 2 * number("lossless_witnesses_reachable")
-                > number("lossless_witnesses"),
+                > number("lossless_witnesses")
+                && number("lossless_witnesses_outdated") == 0,
             copies: copies.collect(),
             is_in_sync: number("lossless_in_sync") == 1,
             is_serving: number("lossless_serving") == 1,

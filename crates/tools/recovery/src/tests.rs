@@ -46,6 +46,13 @@ fn the_best_copy_starts_a_generation_only_if_the_witnesses_are_given_up() {
 }
 
 #[test]
+fn a_majority_of_witnesses_that_have_been_replaced_counts_as_lost() {
+    let set = servers(&[("lossless_witnesses_reachable:2 lossless_witnesses_outdated:1", BLOCKED)]);
+    assert!(refusal(&set, Choices::default()).contains("--witnesses-lost"));
+    assert_eq!(commands(&set, LOST), ["s0 LOSSLESS RECOVER 1.cc KEEP"]);
+}
+
+#[test]
 fn a_second_run_takes_in_what_the_first_has_left_although_that_has_a_higher_offset() {
     let set = servers(&[("master_repl_offset:99", BLOCKED), ("master_repl_offset:9", RECOVERED)]);
     let expected = ["s1 LOSSLESS RECOVER 1.bb", "s0 LOSSLESS RECOVER 1.bb FOLLOW record-of-s1"];

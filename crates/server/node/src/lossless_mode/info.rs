@@ -7,6 +7,9 @@ use lossless::{ARRIVAL_TIME, Address, DataTerm, Member, Record, Sickness, Tenure
 use machine::{Instant, Level, Out};
 use std::fmt::Display;
 
+const WITNESSES_CHANGED: &str = "The shard has other witnesses by now, and no majority of those \
+    answers. Start them, or stop this server if it has been replaced";
+
 /// The state of the node that the report depends on.
 #[derive(Clone, Copy)]
 pub(crate) struct InfoContext<'n> {
@@ -160,6 +163,9 @@ impl LosslessMode {
         line("lossless_witnesses", &witnesses.len());
         let reachable = states.iter().filter(|state| **state == WitnessState::Ok).count();
         line("lossless_witnesses_reachable", &reachable);
+        if self.protocol.has_outdated_witnesses(self.copy.id(), now) {
+            line("lossless_witnesses_outdated", &1);
+        }
         for (index, (witness, state)) in witnesses.iter().zip(states).enumerate() {
             let (host, port) = (witness.address.host(), witness.address.port());
             let state = match state {
@@ -215,6 +221,8 @@ impl LosslessMode {
             None
         } else if !self.protocol.has_witness_majority(cx.now) {
             blocked("No majority of the witnesses answers")
+        } else if self.protocol.has_outdated_witnesses(self.copy.id(), cx.now) {
+            blocked(WITNESSES_CHANGED)
         } else if self.protocol.is_vacant() && !self.is_in_sync() {
             let record = self.protocol.record()?;
             let members = addresses(&record.members);

@@ -8,6 +8,9 @@ const SUPERSEDED: &str = "A recovery has replaced the servers of this shard. Do 
 const REJECTED: &str = "rejects the credentials of these servers, which may have been replaced. Do \
                         not recover them: run doctor with that address and its password. If that \
                         server is unrelated, stop it first.";
+const REPLACED: &str = "These servers may have been replaced, and may lack later writes. Start the \
+                        present servers, and run doctor with the address of one of them. Only if \
+                        all of those are gone for good, see 'Witnesses lost' in the manual.";
 const TRUST: &str =
     "run holdfast lossless trust HOST:PORT on the host of each running server, and then ";
 
@@ -60,9 +63,14 @@ pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
     if is_superseded(deployment, shard) {
         return SUPERSEDED.into();
     }
-    let mut readings = shard.servers().filter_map(|node| deployment.nodes[node].reading());
-    if let Some(peer) = readings.find_map(|reading| reading.info.field("deployment_rejected_by")) {
+    let field = |name| {
+        let mut readings = shard.servers().filter_map(|node| deployment.nodes[node].reading());
+        readings.find_map(|reading| reading.info.field(name))
+    };
+    if let Some(peer) = field("deployment_rejected_by") {
         return format!("{peer} {REJECTED}");
+    } else if field("lossless_witnesses_outdated").is_some() {
+        return REPLACED.into();
     }
     let mut nodes =
         shard.sentinels.iter().copied().chain(shard.servers()).map(|node| &deployment.nodes[node]);

@@ -239,6 +239,9 @@ fn the_state_and_the_witnesses_of_a_lossless_shard_are_checked() {
     expect(&with("ok", ["a:1", "a:9", "c:9"]), "a:9", &expected);
     let lost = risks(&with("lost", all).down("a:1").assemble("a:9"));
     assert!(lost.iter().any(|risk| risk.remedy.contains("lossless recover a:9")), "{lost:#?}");
+    let replaced = with("blocked", all).info("a:1", "lossless_witnesses_outdated:1");
+    let replaced = risks(&replaced.assemble("a:9"));
+    assert!(replaced.iter().any(|risk| risk.remedy.contains("been replaced")), "{replaced:#?}");
 }
 
 #[test]
