@@ -249,13 +249,14 @@ impl Election {
                 is_due.then_some(Request::Promise(*shard, *term))
             }
             Stage::Store(record) => {
-                // A witness that has rejected the record will not accept it later.
+                // A witness with a later record or promise will never accept the record.
                 let is_final = view.position() >= Some(record.position())
                     || view
                         .answer
                         .as_ref()
                         .is_some_and(|answer| answer.reply.promised > record.term);
-                (!is_final).then(|| Request::Store(record.clone(), self.lease))
+                let is_due = !is_final && (!view.has_rejected_store || is_due(REPEAT));
+                is_due.then(|| Request::Store(record.clone(), self.lease))
             }
         }
     }

@@ -65,4 +65,4 @@ pub use state_file::{Membership, State, StateFile};
 pub use tenure::Tenure;
 pub use text_file::{Content, Submit, TextFile};
 pub use witness::Witness;
-pub use witness_service::{WitnessService, is_witness_request};
+pub use witness_service::{Access, WitnessService, is_witness_request};

@@ -509,7 +509,7 @@ impl Tenure {
         if is_outbid || !self.records().flat_map(Record::all_witnesses).any(is_named) {
             (is_due || reply.is_none()).then_some(Request::Get(latest.shard))
         } else if reply.is_some() && view.position() < Some(latest.position()) {
-            Some(Request::Store(latest.clone(), lease))
+            (is_due || !view.has_rejected_store).then(|| Request::Store(latest.clone(), lease))
         } else {
             (is_due || reply.is_none()).then_some(Request::Lease(latest.shard, latest.term, lease))
         }

@@ -32,6 +32,8 @@ pub(crate) struct View {
     pub(crate) grant: Option<Grant>,
     /// It may still honour a lease that this server no longer uses.
     pub(crate) needs_release: bool,
+    /// It has rejected the last request, which was to store a record. That is not repeated at once.
+    pub(crate) has_rejected_store: bool,
     /// Until then it may have no lease merely because it has been unavailable.
     grace_until: Instant,
 }
@@ -83,6 +85,7 @@ impl View {
             (Some(_), false) => self.give_up_grant(),
             (None, _) => self.needs_release &= !matches!(request, Request::Release(_)),
         }
+        self.has_rejected_store = matches!(request, Request::Store(..)) && !reply.is_accepted;
         let promise = match request {
             Request::Promise(_, term) if reply.is_accepted => Some(*term),
             _ => None,

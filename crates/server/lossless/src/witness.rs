@@ -4,7 +4,7 @@ use crate::entries;
 use crate::id::{ShardId, Term, WitnessId};
 use crate::message::{ANY_NAME, LEASE, Reply, Request};
 use crate::presence::{Attendance, Presence, Register};
-use crate::record::Record;
+use crate::record::{Member, Record};
 use crate::rule::Rule;
 use machine::{ConnId, Instant};
 use std::collections::BTreeMap;
@@ -82,6 +82,26 @@ impl Witness {
     pub fn has_replicated_shard(&self) -> bool {
         let mut records = self.shards.values().filter_map(|shard| shard.record.as_ref());
         records.any(|record| record.is_enabled && !record.has_only_had_founder())
+    }
+
+    /// Whether a request leaves the shard with the witnesses and servers that it has, as a failover
+    /// does. Any other request could make the sender's own server a witness or a primary.
+    pub(crate) fn is_routine(&self, request: &Request) -> bool {
+        let held = request.shard().and_then(|id| self.shards.get(&id)?.record.as_ref());
+        match (request, held) {
+            (Request::Promise(_, term), _) => *term < Term::LAST,
+            (Request::Store(new, _), None) => new.version == 0 && new.lineage.is_none(),
+            (Request::Store(new, _), Some(held)) => {
+                let is_known = |member: &Member| {
+                    held.members.iter().any(|known| known.identity == member.identity)
+                };
+                new.term < Term::LAST
+                    && (new.is_enabled, &new.lineage) == (held.is_enabled, &held.lineage)
+                    && new.witness_sets == held.witness_sets
+                    && new.members.iter().all(is_known)
+            }
+            _ => true,
+        }
     }
 
     /// The revision of the current state.
@@ -286,6 +306,24 @@ impl fmt::Display for Witness {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failover_is_routine_but_a_new_server_or_the_end_of_the_shard_is_not() {
+        let mut witness = Witness::new(WitnessId(5));
+        let store = |text| Request::Store(Record::parse(text).unwrap(), LEASE);
+        witness.handle(ConnId(1), &store("a 1.1 3 on 1@h:1,2@h:2 5@w:1,6@w:2,7@w:3 -"), Instant(0));
+        for (record, is_routine) in [
+            ("a 2.1 1 on 2@h:2 5@w:1,6@w:2,7@w:3 h:1", true),
+            ("a 2.1 1 on 2@x:9 5@w:1,6@w:2,7@w:3 h:1", false),
+            ("a 2.1 1 on 2@h:2 5@w:1 h:1", false),
+            ("a 2.1 1 off 2@h:2 5@w:1,6@w:2,7@w:3 h:1", false),
+            ("b 1.1 0 on 1@h:1 5@w:1 -", true),
+            ("b 1.1 1 on 1@h:1 5@w:1 -", false),
+        ] {
+            assert_eq!(witness.is_routine(&store(record)), is_routine, "{record}");
+        }
+        assert!(!witness.is_routine(&Request::Promise(ShardId(0xa), Term::LAST)));
+    }
 
     #[test]
     fn an_abandoned_first_record_is_not_found() {

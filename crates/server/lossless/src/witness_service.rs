@@ -17,6 +17,16 @@ pub fn is_witness_request(args: &[&[u8]]) -> bool {
     args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"witness"))
 }
 
+/// Which requests a client may make.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Access {
+    /// All.
+    Full,
+    /// Those of a failover, because the client's password may have been revoked. The reply to any
+    /// other request is that to a read, and says that the request is not accepted.
+    Routine,
+}
+
 /// A witness, its file and the clients that wait for that.
 #[derive(Debug)]
 pub struct WitnessService {
@@ -28,7 +38,7 @@ pub struct WitnessService {
     file: Option<TextFile>,
     witness: Option<Witness>,
     /// Requests that wait for the file to be read.
-    unread: Vec<(ConnId, Request, Option<Presence>)>,
+    unread: Vec<(ConnId, Access, Request, Option<Presence>)>,
     /// Encoded replies, each with the revision that must be saved first.
     unsent: Vec<(ConnId, String, u64)>,
     has_logged_error: bool,
@@ -74,6 +84,11 @@ impl WitnessService {
         self.witness.as_ref()?.id(self.file.as_ref()?.saved())
     }
 
+    /// Whether the file has not been read yet, or cannot be read.
+    pub fn is_reading(&self) -> bool {
+        self.witness.is_none()
+    }
+
     /// See [`Witness::has_replicated_shard`].
     pub fn has_replicated_shard(&self) -> bool {
         self.witness.as_ref().is_some_and(Witness::has_replicated_shard)
@@ -91,7 +106,7 @@ impl WitnessService {
     /// [`WitnessService::file_done`].
     pub fn request(
         &mut self,
-        conn: ConnId,
+        (conn, access): (ConnId, Access),
         args: &[&[u8]],
         now: Instant,
         out: &mut Out,
@@ -101,10 +116,10 @@ impl WitnessService {
         };
         if self.witness.is_none() {
             self.prepare(now, out);
-            self.unread.push((conn, request, presence));
+            self.unread.push((conn, access, request, presence));
             return None;
         }
-        self.run(conn, &request, presence, now);
+        self.run((conn, access), request, presence, now);
         self.take_replies(now, out).pop().map(|(_, reply)| reply)
     }
 
@@ -142,8 +157,8 @@ impl WitnessService {
         match parsed {
             Ok(witness) => {
                 self.witness = Some(witness);
-                for (conn, request, presence) in std::mem::take(&mut self.unread) {
-                    self.run(conn, &request, presence, now.mono);
+                for (conn, access, request, presence) in std::mem::take(&mut self.unread) {
+                    self.run((conn, access), request, presence, now.mono);
                 }
             }
             Err(why) => self.rename_damaged_file(&why, now, out),
@@ -170,14 +185,23 @@ impl WitnessService {
         }
         // The next request reads the file again.
         self.file = None;
-        let refuse = |(conn, _, _)| (conn, error(&text), 0);
+        let refuse = |(conn, _, _, _)| (conn, error(&text), 0);
         self.unsent.extend(self.unread.drain(..).map(refuse));
     }
 
-    fn run(&mut self, conn: ConnId, request: &Request, presence: Option<Presence>, now: Instant) {
+    fn run(
+        &mut self,
+        (conn, access): (ConnId, Access),
+        request: Request,
+        presence: Option<Presence>,
+        now: Instant,
+    ) {
         let Some(witness) = &mut self.witness else { return };
-        self.unsent.push(match witness.handle(conn, request, now) {
+        let is_allowed = access == Access::Full || witness.is_routine(&request);
+        let request = request.shard().filter(|_| !is_allowed).map_or(request, Request::Get);
+        self.unsent.push(match witness.handle(conn, &request, now) {
             Some((mut reply, revision)) => {
+                reply.is_accepted &= is_allowed;
                 if let Some((shard, presence)) = request.shard().zip(presence) {
                     reply.attendance = witness.attend(conn, shard, &presence, now);
                 }

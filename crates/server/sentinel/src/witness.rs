@@ -26,7 +26,12 @@ impl Sentinel {
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) {
-        match self.state.witness.request(session.conn, args, cx.now.mono, cx.out) {
+        match self.state.witness.request(
+            (session.conn, lossless::Access::Full),
+            args,
+            cx.now.mono,
+            cx.out,
+        ) {
             Some(reply) => cx.buffer.extend_from_slice(reply.as_bytes()),
             None => session.waiting.begin(Awaited::WitnessFile),
         }

@@ -110,10 +110,9 @@ impl<'q> Quorum<'q> {
             let is_reliable = !member.may_be_superseded || member.node == self.own.node;
             is_reliable && member.settings.is_none_or(|stamp| own.covers(stamp))
         };
-        let is_empty = self.own.is_empty_spare();
-        let has_shard = |member: &Report| member.shard.is_some() || member.has_records && !is_empty;
-        if !self.members().any(has_shard) {
-            return self.majority_of_members(agrees);
+        if !self.members().any(Report::is_established) {
+            // A server that is starting may not have read its witness file.
+            return self.majority_of_members(|member| !member.is_starting && agrees(member));
         }
         let by_witnesses =
             self.members().filter_map(|member| self.majority_of(&member.current_witnesses, agrees));

@@ -156,12 +156,11 @@ fn users_are_verified_by_the_current_witnesses_or_together_with_a_serving_primar
 }
 
 #[test]
-fn a_server_with_the_data_of_an_ended_shard_needs_the_current_witnesses_too() {
+fn a_majority_of_spares_verifies_its_users_only_if_none_can_be_a_witness() {
     let servers = Servers::default();
-    let mut reports = [0, 1].map(|number| Report { has_records: true, ..servers.report(number) });
-    for has_data in [false, true] {
-        reports[0].has_data = has_data;
-        assert_eq!(servers.quorum(&reports).verified_at().is_none(), has_data);
+    for (has_records, is_starting) in [(false, false), (true, false), (false, true)] {
+        let reports = [servers.report(0), Report { has_records, is_starting, ..servers.report(1) }];
+        assert_eq!(servers.quorum(&reports).verified_at().is_none(), has_records || is_starting);
     }
 }
 

@@ -11,7 +11,7 @@ use authority::mode::{ModeChange, Supersession};
 use authority::restart::StartupData;
 use cluster::NodeId;
 use cluster::message::{FailoverCause, ToCluster};
-use lossless::{Address, Failure, Generation, Motive, Record};
+use lossless::{Access, Address, Failure, Generation, Motive, Record};
 use machine::{Level, Peer};
 use replication::Target;
 use session::{Awaited, Requests, Session};
@@ -40,7 +40,9 @@ impl Node {
             return Reply::new(cx.buffer, session.protocol).error(&error);
         }
         session.modes.is_observer = true;
-        match self.witness.request(session.conn, args, cx.now.mono, cx.out) {
+        // A forged record could make this server its own witness, which would verify its users.
+        let access = if self.doubts(session, cx.now) { Access::Routine } else { Access::Full };
+        match self.witness.request((session.conn, access), args, cx.now.mono, cx.out) {
             Some(reply) => cx.buffer.extend_from_slice(reply.as_bytes()),
             None => session.waiting.begin(Awaited::WitnessFile),
         }

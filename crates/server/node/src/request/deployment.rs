@@ -122,14 +122,18 @@ impl Node {
         self.is_member() && self.manager.rejected_by().is_some()
     }
 
-    /// Whether `deployment-protected-mode` applies. An empty spare has nothing to protect, and has
-    /// to obey the manager before it has witnesses with which it could verify its users. An empty
-    /// primary is protected, or the protection would begin in the middle of its first transaction.
+    /// Whether `deployment-protected-mode` applies. An empty spare that is no witness has nothing
+    /// to protect, and has to obey the manager before it can verify its users. An empty primary is
+    /// protected, or the protection would begin in the middle of its first transaction.
     fn is_protected(&self) -> bool {
         let may_be_in_shard = self.lossless.is_enrolled() || self.lossless.is_reading();
+        let may_be_witness = self.witness.has_replicated_shard() || self.witness.is_reading();
         self.config.deployment.is_protected
             && self.may_be_member()
-            && (may_be_in_shard || self.data.has_data() || self.files.is_loading())
+            && (may_be_in_shard
+                || may_be_witness
+                || self.data.has_data()
+                || self.files.is_loading())
     }
 
     /// Whether the session's user may have been revoked without this server's knowledge. The

@@ -12,6 +12,8 @@ const FORMER: [usize; 2] = [1, 2];
 const MEMBERS: [[usize; 3]; 3] = [[0, 1, 2], [0, 2, 3], [0, 3, 4]];
 /// Enough to make every member a copy.
 const ALL_COPIES: &str = "2";
+/// The second former server is only a witness, so only its witness file has the later record.
+const TWO_COPIES: &str = "1";
 
 fn peers(members: [usize; 3]) -> String {
     members.map(|server| format!("{}:6379", ip(server))).join(" ")
@@ -19,6 +21,7 @@ fn peers(members: [usize; 3]) -> String {
 
 fn configure(config: &mut Config, replicas: &str) {
     let is_own = |server: &usize| ip(*server).to_string() == config.bind;
+    let is_second_former = is_own(&FORMER[1]);
     let members = MEMBERS.into_iter().find(|members| members.iter().any(is_own));
     for (name, value) in [
         ("deployment-name", "shop"),
@@ -29,6 +32,7 @@ fn configure(config: &mut Config, replicas: &str) {
     ] {
         config.apply(name, &Vec::from_iter(value.split(' '))).expect("a valid directive");
     }
+    config.deployment.is_witness_only = replicas == TWO_COPIES && is_second_former;
     config.admission.acl.declare_user(b"app", &[b"on", b">old", b"+@all"]).expect("valid rules");
 }
 
@@ -122,13 +126,40 @@ fn kill(d: &mut Deployment, servers: &[usize]) {
     }
 }
 
-/// With one replica, only the witness file of the second former server has the change.
 #[test]
 fn replaced_servers_trust_no_user_although_they_never_reach_a_present_server() {
-    for replicas in [ALL_COPIES, "1"] {
+    for replicas in [ALL_COPIES, TWO_COPIES] {
         let mut d = replaced(replicas);
         kill(&mut d, &MEMBERS[2]);
         start(&mut d, FORMER);
+        assert_refused(&mut d);
+        assert_eq!(d.ask(FORMER[0], "AUTH old"), "OK");
+        assert_eq!(d.info(FORMER[0], "lossless_witnesses_outdated"), "1");
+        assert!(d.info(FORMER[0], "lossless_reason").contains("if it has been replaced"));
+    }
+}
+
+#[test]
+fn the_old_password_cannot_make_a_replaced_server_its_own_witness() {
+    for replicas in [ALL_COPIES, TWO_COPIES] {
+        let mut d = replaced(replicas);
+        kill(&mut d, &MEMBERS[2]);
+        start(&mut d, FORMER);
+        d.world.run_for(Span::secs(3));
+        let state = d.world.file(d.hosts[FORMER[0]], "lossless-6379.conf").expect("a state file");
+        let state = lossless::State::parse(state).expect("a valid file");
+        for server in FORMER {
+            let mut record = state.record.clone().expect("a record");
+            record.term.number += 100;
+            record.witness_sets[0]
+                .retain(|witness| witness.address.host() == ip(server).to_string());
+            let (shard, record) = (record.shard.to_string(), record.to_string());
+            let store = ["REPLCONF", "WITNESS", &shard, "STORE", &record].map(str::as_bytes);
+            d.try_ask(server, line("PING"));
+            assert_eq!(d.ask(server, "AUTH old"), "OK");
+            let reply = d.ask_words(server, &store);
+            assert!(reply.contains(&shard), "{reply}");
+        }
         assert_refused(&mut d);
     }
 }
@@ -158,7 +189,7 @@ fn replaced_servers_are_protected_before_they_have_read_their_state_files() {
 /// The shard has lost its data, so no primary serves.
 #[test]
 fn a_majority_of_the_present_servers_trusts_its_users_after_all_have_crashed() {
-    for replicas in [ALL_COPIES, "1"] {
+    for replicas in [ALL_COPIES, TWO_COPIES] {
         let mut d = replaced(replicas);
         kill(&mut d, &MEMBERS[2]);
         start(&mut d, [3, 4]);
