@@ -17,14 +17,16 @@ pub fn is_witness_request(args: &[&[u8]]) -> bool {
     args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"witness"))
 }
 
-/// Which requests a client may make.
+/// Which requests a client may make. Any other request gets the reply to a read, which says that
+/// the request is not accepted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Access {
     /// All.
     Full,
-    /// Those of a failover, because the client's password may have been revoked. The reply to any
-    /// other request is that to a read, and says that the request is not accepted.
+    /// Those of a failover.
     Routine,
+    /// Those that change nothing.
+    Read,
 }
 
 /// A witness, its file and the clients that wait for that.
@@ -197,7 +199,11 @@ impl WitnessService {
         now: Instant,
     ) {
         let Some(witness) = &mut self.witness else { return };
-        let is_allowed = access == Access::Full || witness.is_routine(&request);
+        let is_allowed = match access {
+            Access::Full => true,
+            Access::Routine => witness.is_routine(&request),
+            Access::Read => matches!(request, Request::Find { .. } | Request::Get(_)),
+        };
         let request = request.shard().filter(|_| !is_allowed).map_or(request, Request::Get);
         self.unsent.push(match witness.handle(conn, &request, now) {
             Some((mut reply, revision)) => {

@@ -40,8 +40,14 @@ impl Node {
             return Reply::new(cx.buffer, session.protocol).error(&error);
         }
         session.modes.is_observer = true;
-        // A forged record could make this server its own witness, which would verify its users.
-        let access = if self.doubts(session, cx.now) { Access::Routine } else { Access::Full };
+        let access = if !self.doubts(session, cx.now) {
+            Access::Full
+        } else if session.modes.is_own_user {
+            // A forged record could make this server its own witness, which would verify its users.
+            Access::Routine
+        } else {
+            Access::Read
+        };
         match self.witness.request((session.conn, access), args, cx.now.mono, cx.out) {
             Some(reply) => cx.buffer.extend_from_slice(reply.as_bytes()),
             None => session.waiting.begin(Awaited::WitnessFile),

@@ -120,6 +120,11 @@ fn start(d: &mut Deployment, servers: [usize; 2]) {
     }
 }
 
+fn saved_record(d: &Deployment, server: usize) -> lossless::Record {
+    let file = d.world.file(d.hosts[server], "lossless-6379.conf").expect("a state file");
+    lossless::State::parse(file).expect("a valid file").record.expect("a record")
+}
+
 fn kill(d: &mut Deployment, servers: &[usize]) {
     for &server in servers {
         d.world.kill(d.machines[server]);
@@ -146,10 +151,8 @@ fn the_old_password_cannot_make_a_replaced_server_its_own_witness() {
         kill(&mut d, &MEMBERS[2]);
         start(&mut d, FORMER);
         d.world.run_for(Span::secs(3));
-        let state = d.world.file(d.hosts[FORMER[0]], "lossless-6379.conf").expect("a state file");
-        let state = lossless::State::parse(state).expect("a valid file");
         for server in FORMER {
-            let mut record = state.record.clone().expect("a record");
+            let mut record = saved_record(&d, FORMER[0]);
             record.term.number += 100;
             record.witness_sets[0]
                 .retain(|witness| witness.address.host() == ip(server).to_string());
@@ -161,6 +164,23 @@ fn the_old_password_cannot_make_a_replaced_server_its_own_witness() {
             assert!(reply.contains(&shard), "{reply}");
         }
         assert_refused(&mut d);
+    }
+}
+
+/// Any other user may have been revoked while this server was only cut off from its shard.
+#[test]
+fn an_unverified_witness_stores_a_failover_only_for_the_servers_own_user() {
+    let (mut d, server) = (crashed(0), FORMER[0]);
+    kill(&mut d, &[PRESENT]);
+    d.start_again(server);
+    d.world.run_for(Span::secs(3));
+    let mut record = saved_record(&d, server);
+    record.term.number += 100;
+    let (shard, record) = (record.shard.to_string(), record.to_string());
+    let store = ["REPLCONF", "WITNESS", &shard, "STORE", &record].map(str::as_bytes);
+    for (user, is_stored) in [("app", false), ("default", true)] {
+        assert_eq!(d.ask(server, &format!("AUTH {user} old")), "OK");
+        assert_eq!(d.ask_words(server, &store).contains(&record), is_stored, "{user}");
     }
 }
 
