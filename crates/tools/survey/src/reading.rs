@@ -329,7 +329,7 @@ impl Reading {
     }
 
     /// The node's own line of CLUSTER NODES.
-    pub(crate) fn own_line(&self, host: &str) -> Option<planner::Node> {
+    pub fn own_line(&self, host: &str) -> Option<planner::Node> {
         let is_own =
             |line: &&str| line.split(' ').nth(2).is_some_and(|flags| flags.contains("myself"));
         planner::Node::read(self.cluster_nodes.lines().find(is_own)?, host)

@@ -62,6 +62,12 @@ impl Surveyor {
         topology::assemble(&self.seed, &self.samples)
     }
 
+    /// Reads the seed, even if the other nodes of its cluster do not list it.
+    pub fn read_seed(mut self) -> crate::Node {
+        self.survey(crate::SURVEY_TIMEOUT);
+        topology::node(&self.seed, &self.samples)
+    }
+
     /// Starts to read an address, unless it is known.
     fn add(&mut self, address: Address) {
         if let Some(probe) = self.probes.get_mut(&address) {

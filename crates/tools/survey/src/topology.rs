@@ -67,7 +67,7 @@ fn kind(seed: &Address, samples: &Samples) -> Kind {
 }
 
 /// The node at an address, without its relations.
-fn node(address: &Address, samples: &Samples) -> Node {
+pub(crate) fn node(address: &Address, samples: &Samples) -> Node {
     let unread = || Sample { error: Some("No reply yet".into()), ..Sample::default() };
     let Sample { ip, error, is_rejecting, latest } =
         samples.get(address).cloned().unwrap_or_else(unread);

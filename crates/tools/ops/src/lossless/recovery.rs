@@ -9,6 +9,7 @@ use client::Address;
 use client::info::address;
 use recovery::{Action, Choices, Plan, Server, Step};
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::io::{BufRead, Write};
 use std::time::Duration;
 use survey::{Access, Deployment, Kind, Node};
@@ -78,7 +79,7 @@ impl Situation {
         steps.sort();
         let shards = self.plan.shards.iter().filter(|shard| shard.is_possible());
         let unreachable = shards.flat_map(|shard| report::unreachable(self, shard));
-        (steps, std::collections::BTreeSet::from_iter(unreachable), self.plan.given_up.clone())
+        (steps, BTreeSet::from_iter(unreachable), self.plan.given_up.clone())
     }
 }
 
@@ -175,7 +176,7 @@ impl Recovery<'_> {
         let servers = deployment.shards.iter().flat_map(|shard| shard.servers());
         let mut nodes: Vec<Node> = servers.map(|index| deployment.nodes[index].clone()).collect();
         if deployment.kind == Kind::Cluster {
-            return nodes;
+            return self.with_new_cluster_nodes(nodes);
         }
         let mut wanted: Vec<Address> =
             self.options.also.iter().chain(&self.options.keep).cloned().collect();
@@ -192,6 +193,32 @@ impl Recovery<'_> {
                 }
             }
         }
+    }
+
+    /// Adds the nodes that have just joined, and that only some of the others know yet. The plan
+    /// would otherwise give them up, as it does with every known node that has not been read.
+    fn with_new_cluster_nodes(&self, mut nodes: Vec<Node>) -> Vec<Node> {
+        let mut tried: BTreeSet<String> = nodes.iter().filter_map(|node| node.id.clone()).collect();
+        let mut read = 0;
+        while let Some(node) = nodes.get(read) {
+            read += 1;
+            let view = node.reading().map_or("", |reading| &reading.cluster_nodes);
+            let lines =
+                Vec::from_iter(view.lines().filter_map(|line| planner::Node::read(line, "")));
+            for line in lines {
+                if !line.is("handshake") && line.port != 0 && tried.insert(line.id.clone()) {
+                    let address = (line.host, line.port);
+                    let mut node = survey::Surveyor::new(address, self.access.clone()).read_seed();
+                    // Another node may have taken the address of a lost one.
+                    let own = node.reading().and_then(|reading| reading.own_line(&node.host));
+                    if own.is_some_and(|own| own.id == line.id) {
+                        node.id = Some(line.id);
+                        nodes.push(node);
+                    }
+                }
+            }
+        }
+        nodes
     }
 
     fn confirm(&self) -> Result<Proof> {
