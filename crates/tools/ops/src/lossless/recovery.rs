@@ -209,9 +209,10 @@ impl Recovery<'_> {
                 if !line.is("handshake") && line.port != 0 && tried.insert(line.id.clone()) {
                     let address = (line.host, line.port);
                     let mut node = survey::Surveyor::new(address, self.access.clone()).read_seed();
-                    // Another node may have taken the address of a lost one.
+                    // Another node may have taken the address of a lost one. A rejection does not
+                    // show that, and makes the command refuse.
                     let own = node.reading().and_then(|reading| reading.own_line(&node.host));
-                    if own.is_some_and(|own| own.id == line.id) {
+                    if node.is_rejecting || own.is_some_and(|own| own.id == line.id) {
                         node.id = Some(line.id);
                         nodes.push(node);
                     }
