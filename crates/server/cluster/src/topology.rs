@@ -2,7 +2,7 @@
 
 use crate::bus::BusStats;
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -243,6 +243,17 @@ impl Topology {
     /// The owner of a slot.
     pub fn owner(&self, slot: u16) -> Option<&NodeView> {
         self.nodes.get(usize::from(*self.owners.get(usize::from(slot))?))
+    }
+
+    /// The primaries that own slots, and their replicas.
+    pub fn owners_and_replicas(&self) -> BTreeSet<NodeId> {
+        let runs = self.owners.chunk_by(|a, b| a == b);
+        let owners = runs.filter_map(|run| self.nodes.get(usize::from(run[0])));
+        let owners: BTreeSet<NodeId> = owners.map(|owner| owner.id).collect();
+        let is_in_their_shards = |node: &&NodeView| {
+            owners.contains(&node.id) || node.primary.is_some_and(|id| owners.contains(&id))
+        };
+        self.nodes.iter().filter(is_in_their_shards).map(|node| node.id).collect()
     }
 
     /// Whether this node itself owns a slot.

@@ -157,6 +157,8 @@ report! {
     witness: Option<WitnessId>,
     /// As a witness, it stores a shard that has had a replica.
     has_records: bool,
+    /// The shards that it stores as a witness, and does not know to have slots in its cluster.
+    slotless_shards: Vec<ShardId>,
 
     // The cluster.
     /// Its slots.

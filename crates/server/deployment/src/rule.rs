@@ -38,6 +38,8 @@ pub(crate) enum Rule {
     OutlastTrust,
     /// Users are verified only by the current witnesses, or together with a serving primary.
     CurrentWitnesses,
+    /// In a cluster, both count only for a shard that the witnesses know to have slots.
+    ShardWithSlots,
 }
 
 #[cfg(test)]

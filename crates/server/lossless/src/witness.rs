@@ -84,6 +84,12 @@ impl Witness {
         records.any(|record| record.is_enabled && !record.has_only_had_founder())
     }
 
+    /// The records of the shards that have not ended.
+    pub(crate) fn live_records(&self) -> impl Iterator<Item = &Record> {
+        let live = self.shards.values().filter(|shard| !shard.has_ended());
+        live.filter_map(|shard| shard.record.as_ref())
+    }
+
     /// Whether a request leaves the shard with the witnesses and servers that it has, as a failover
     /// does. Any other request could make the sender's own server a witness or a primary.
     pub(crate) fn is_routine(&self, request: &Request) -> bool {

@@ -96,6 +96,11 @@ impl WitnessService {
         self.witness.as_ref().is_some_and(Witness::has_replicated_shard)
     }
 
+    /// The records of the shards that have not ended.
+    pub fn live_records(&self) -> impl Iterator<Item = &Record> {
+        self.witness.iter().flat_map(Witness::live_records)
+    }
+
     /// Takes the saved record of this server, if a recovery has founded its shard.
     pub fn learn(&mut self, record: &Record, now: Instant, out: &mut Out) {
         if let Some((witness, file)) = self.witness.as_mut().zip(self.file.as_mut()) {

@@ -8,8 +8,9 @@ use std::{fs, thread};
 use testkit::{Outcome, Server, TIMEOUT, retry, wait_until};
 
 const RECOVER: &str = "lossless recover --witnesses-lost --yes";
-const CLUSTER: &str = "cluster-enabled yes\ncluster-node-timeout 2000\ndeployment-shards 3\n\
-                       deployment-replicas 1\nappendonly yes\nappendfsync always";
+pub(super) const CLUSTER: &str = "cluster-enabled yes\ncluster-node-timeout 2000\n\
+                                  deployment-shards 3\ndeployment-replicas 1\n\
+                                  appendonly yes\nappendfsync always";
 
 /// Sets up to 100 new keys, trying once more after `is_done`. Returns the acknowledged ones.
 fn write_until(port: u16, is_done: impl Fn() -> bool) -> Vec<String> {

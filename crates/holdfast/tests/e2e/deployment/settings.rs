@@ -64,11 +64,28 @@ impl Deployment {
         self.servers.push(self.options(next, "").start());
         let removed = self.servers.remove(index);
         removed.process.signal(Signal::STOP);
-        let address = |server: &Server| format!("127.0.0.1:{}", server.port);
-        let others = Vec::from_iter(self.servers.iter().map(address));
-        self.configure(&["deployment-peers", &others.join(" ")]);
+        self.update_peers();
         self.settle();
         removed
+    }
+
+    /// Kills these servers together, takes them off the list of peers, and returns them.
+    fn remove(&mut self, indexes: &[usize]) -> Vec<Server> {
+        self.signal(indexes, Signal::STOP);
+        let ports = Vec::from_iter(indexes.iter().map(|index| self.servers[*index].port));
+        let mut removed =
+            Vec::from_iter(self.servers.extract_if(.., |server| ports.contains(&server.port)));
+        for server in &mut removed {
+            server.process.kill();
+        }
+        self.update_peers();
+        removed
+    }
+
+    fn update_peers(&self) {
+        let address = |server: &Server| format!("127.0.0.1:{}", server.port);
+        let peers = Vec::from_iter(self.servers.iter().map(address));
+        self.configure(&["deployment-peers", &peers.join(" ")]);
     }
 
     /// Has the servers authenticate with the password `new`. The old one remains valid.
@@ -346,6 +363,50 @@ fn two_removed_servers_that_return_together_do_not_accept_the_former_password() 
     assert!(operator.line("CONFIG GET port").contains("a peer rejects"));
     assert!(trust(port, ["default", PASSWORD]).contains(TRUSTS));
     assert_eq!(operator.line("CONFIG GET port"), format!("[port {port}]"));
+}
+
+/// The shard had no server that could replace its witnesses, so they are still its current ones.
+#[test]
+fn a_shard_that_was_given_up_and_its_replaced_witnesses_do_not_verify_their_users() {
+    const WITNESSES: usize = 3;
+    let directives = format!("{}\ndeployment-protected-mode yes", super::lost_majority::CLUSTER);
+    let mut cluster = Deployment::declare(9, &directives);
+    for index in 0..9 {
+        cluster.add(if index < WITNESSES { "deployment-witness-only yes" } else { "" });
+    }
+    cluster.settle();
+    let replica = cluster.with_role("replica")[0];
+    let port = cluster.servers[replica].port;
+    let role = query(port, "ROLE").unwrap();
+    let is_primary = |server: &Server| role.contains(&format!(":{} ", server.port));
+    let primary = cluster.servers.iter().position(is_primary).expect(&role);
+    let mut removed = cluster.remove(&[replica, primary]);
+    cluster.expect_tool("cluster fix --yes --fix-with-unreachable-masters", 0, "Covering slot");
+    expect(cluster.servers[1].port, "CLUSTER INFO", "cluster_state:ok");
+    for _ in 1..WITNESSES {
+        removed.extend(cluster.remove(&[0]));
+        let former = format!("127.0.0.1:{}", removed.last().unwrap().port);
+        for index in cluster.with_role("primary") {
+            wait_until("the witness has been replaced", || {
+                let report = query(cluster.servers[index].port, "DEPLOYMENT REPORT");
+                let is_done = |text: String| {
+                    !text.contains(&former) && text.contains("is_changing_witnesses:false")
+                };
+                report.is_ok_and(is_done)
+            });
+        }
+    }
+    cluster.kill_all_but(&[]);
+
+    for server in &mut removed {
+        server.respawn().unwrap();
+    }
+    wait_until("the shard's witnesses have answered", || {
+        query(port, "DEPLOYMENT REPORT").is_ok_and(|text| !text.contains("current_witnesses:\n"))
+    });
+    for server in &removed {
+        expect_error(server.port, "CONFIG GET requirepass", "cannot verify");
+    }
 }
 
 #[test]

@@ -425,7 +425,8 @@ fn removal_case(rule: Rule) -> (World, &'static str) {
         | Rule::ReserveFirst
         | Rule::SavedByMajority
         | Rule::OutlastTrust
-        | Rule::CurrentWitnesses => {
+        | Rule::CurrentWitnesses
+        | Rule::ShardWithSlots => {
             unreachable!("other tests remove {rule:?}")
         }
     }

@@ -30,6 +30,13 @@ pub struct Quorum<'q> {
     lacks_shard: bool,
 }
 
+/// Whether the cluster may have given up the copy's shard, according to a witness. Nothing replaces
+/// the witnesses of such a shard, so they would be current forever.
+fn is_given_up(copy: &Report, witness: &Report) -> bool {
+    copy.shard.is_some_and(|shard| witness.slotless_shards.contains(&shard))
+        && Rule::ShardWithSlots.applies()
+}
+
 impl<'q> Quorum<'q> {
     /// `absent` counts the peers that are not among the `reports`.
     pub(crate) fn new(
@@ -114,12 +121,16 @@ impl<'q> Quorum<'q> {
             // A server that is starting may not have read its witness file.
             return self.majority_of_members(|member| !member.is_starting && agrees(member));
         }
-        let by_witnesses =
-            self.members().filter_map(|member| self.majority_of(&member.current_witnesses, agrees));
+        let by_witnesses = self.members().filter_map(|copy| {
+            let confirms = |witness: &Report| agrees(witness) && !is_given_up(copy, witness);
+            self.majority_of(&copy.current_witnesses, confirms)
+        });
         // The witnesses of an adopted shard need not be members, and release 0.3 reports no current
         // ones. Its lease proves that a primary has not been replaced.
-        let is_current =
-            self.members().any(|member| member.is_serving) || !Rule::CurrentWitnesses.applies();
+        let serves = |copy: &Report| {
+            copy.is_serving && !self.members().any(|witness| is_given_up(copy, witness))
+        };
+        let is_current = self.members().any(serves) || !Rule::CurrentWitnesses.applies();
         let by_members = self
             .majority_of_members(|member| is_current && member.is_established() && agrees(member));
         by_witnesses.chain(by_members).max()

@@ -131,6 +131,22 @@ fn a_majority_of_replaced_servers_does_not_verify_its_users() {
     });
 }
 
+#[test]
+fn a_shard_that_a_witness_knows_to_have_no_slots_verifies_no_users() {
+    for is_serving in [false, true] {
+        needs(Rule::ShardWithSlots, |servers| {
+            let mut reports = copies(servers);
+            let witnesses = ["0@a:1", "1@b:1", "2@c:1"].into_iter().filter_map(WitnessRef::parse);
+            reports[0].current_witnesses = witnesses.filter(|_| !is_serving).collect();
+            reports[0].is_serving = is_serving;
+            reports[1].slotless_shards = vec![ShardId(2)];
+            assert!(servers.quorum(&reports).verified_at().is_some());
+            reports[1].slotless_shards.push(ShardId(1));
+            servers.quorum(&reports).verified_at().is_none()
+        });
+    }
+}
+
 /// The reports of two servers that are copies and witnesses.
 fn copies(servers: &Servers) -> [Report; 2] {
     [0, 1].map(|number| Report {

@@ -4,13 +4,15 @@ use crate::clustering::ClusterState;
 use crate::node::Node;
 use crate::statistics::Field;
 use authority::mode::Supersession;
-use cluster::NodeId;
 use cluster::topology::UNASSIGNED;
+use cluster::{NodeId, Topology};
 use deployment::{Report, Slots, State};
-use lossless::{Address, Tenure, WitnessId, WitnessRef};
+use lossless::{Address, Member, ShardId, Tenure, WitnessId, WitnessRef};
 use machine::{Instant, Now, Span};
 use replication::ReplicaState;
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// A replica acknowledges every second. This is less than the time for which a poll is reported,
 /// so a removed replica that falls silent is always reported in one of the two ways.
@@ -148,7 +150,9 @@ impl Node {
 
     fn describe_cluster(&self, report: &mut Report) {
         let Some(clustering) = &self.clustering else { return };
-        let Some(topology) = ClusterState::topology(clustering) else {
+        let topology = ClusterState::topology(clustering).map(Arc::as_ref);
+        report.slotless_shards = self.slotless_shards(topology);
+        let Some(topology) = topology else {
             report.is_starting = true;
             report.is_leader = false;
             return;
@@ -174,6 +178,18 @@ impl Node {
         if !lowest_slot.is_some_and(|slot| topology.is_mine(slot as u16)) {
             report.is_leader = false;
         }
+    }
+
+    /// See [`Report::slotless_shards`].
+    fn slotless_shards(&self, topology: Option<&Topology>) -> Vec<ShardId> {
+        let with_slots = LazyCell::new(|| topology.map(Topology::owners_and_replicas));
+        let has_slots = |member: &Member| {
+            let id = member.identity.node_id.as_ref().and_then(|id| NodeId::parse(id.as_bytes()));
+            id.zip(with_slots.as_ref()).is_some_and(|(id, nodes)| nodes.contains(&id))
+        };
+        let records = self.witness.live_records();
+        let slotless = records.filter(|record| !record.members.iter().any(has_slots));
+        slotless.map(|record| record.shard).collect()
     }
 
     /// The next step or the problem, unless the deployment is as declared.
