@@ -23,7 +23,7 @@ from release import CHART, Release
 from writer import Writers
 
 # In seconds. PLANNED limits a single request, and the others the time without a write.
-PLANNED, FAILURE, ANY = 0.3, 2.0, math.inf
+PLANNED, SCALING, FAILURE, ANY = 0.3, 1.0, 2.0, math.inf
 BACKUP = "backup.location=/backups,backup.volume.emptyDir.sizeLimit=1Gi"
 # These keys exist only for the tests.
 PUBLIC_KEY = "age16ysv0xkc9zjth8u9yjt9t5zu9l4e6lzddqn6fze5uq0rrnm6pspqtaf2q8"
@@ -83,7 +83,7 @@ def go_through(release: Release, steps: list[Step], has_sidecar: bool = False) -
 
 
 def scale(shards: int, replicas: int) -> Step:
-    return f"shards {shards}, replicas {replicas}", FAILURE, lambda it: events.scale(it, shards, replicas)
+    return f"shards {shards}, replicas {replicas}", SCALING, lambda it: events.scale(it, shards, replicas)
 
 
 def check_backup(release: Release) -> None:

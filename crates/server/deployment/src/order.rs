@@ -37,6 +37,9 @@ pub enum Order {
     /// Set `deployment-shards` and `deployment-replicas`. Only `holdfast scale` sends this, to a
     /// server whose CONFIG is renamed.
     Declare(u16, u16),
+    /// The servers beyond the declared numbers are about to be stopped, so none of them should be a
+    /// witness. Only `holdfast scale` sends this. It holds until the numbers change.
+    ExpectRemoval,
     /// Run this subcommand of CLUSTER.
     Cluster(Vec<String>),
 }
@@ -64,6 +67,7 @@ impl Order {
             Order::Takeover => "TAKEOVER".into(),
             Order::Balanced(shards) => format!("BALANCED {shards}"),
             Order::Declare(shards, replicas) => format!("DECLARE {shards} {replicas}"),
+            Order::ExpectRemoval => "EXPECT-REMOVAL".into(),
             Order::Cluster(words) => format!("CLUSTER {}", words.join(" ")),
         };
         line.split(' ').map(String::from).collect()
@@ -94,6 +98,7 @@ impl Order {
             ["DECLARE", shards, replicas] => {
                 Order::Declare(shards.parse().ok()?, replicas.parse().ok()?)
             }
+            ["EXPECT-REMOVAL"] => Order::ExpectRemoval,
             ["CLUSTER", name, ..] if Order::SUBCOMMANDS.contains(name) => {
                 Order::Cluster(words[1..].iter().copied().map(String::from).collect())
             }
@@ -122,6 +127,7 @@ mod tests {
             "TAKEOVER",
             "BALANCED 4",
             "DECLARE 3 1",
+            "EXPECT-REMOVAL",
             "CLUSTER FORGET ab12",
         ] {
             assert_eq!(parse(line).unwrap().words().join(" "), line);

@@ -91,6 +91,8 @@ report! {
     is_stopping: bool,
     /// It delays that until the manager has replaced it: see [`Need`](crate::Need).
     is_retained: bool,
+    /// It is going to be removed if it holds no data: see [`Order::ExpectRemoval`](crate::Order).
+    expects_removal: bool,
     /// It has job workers, and holds their blocking pops because a member has asked for that.
     holds_pops: bool,
 

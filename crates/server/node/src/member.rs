@@ -1,6 +1,7 @@
 //! How this server appears to the other members of its [deployment].
 
 use cluster::NodeId;
+use deployment::Shape;
 use machine::Rng;
 
 pub(crate) struct Member {
@@ -11,6 +12,8 @@ pub(crate) struct Member {
     hash_seed: String,
     /// What the manager last saw of its role.
     reported: ShardRole,
+    /// The declared numbers beyond which the servers are about to be removed.
+    scaling_in_to: Option<Shape>,
 }
 
 /// The part of a report whose change the manager has to see at once.
@@ -25,7 +28,8 @@ impl Member {
     pub(crate) fn new(seed: u64, hash_seed: String) -> Self {
         let mut rng = Rng::new(seed);
         let id = NodeId::random(|| rng.next_u64());
-        Member { id, hostname: String::new(), hash_seed, reported: ShardRole::default() }
+        let reported = ShardRole::default();
+        Member { id, hostname: String::new(), hash_seed, reported, scaling_in_to: None }
     }
 
     pub(crate) fn hash_seed(&self) -> &str {
@@ -46,6 +50,14 @@ impl Member {
 
     pub(crate) fn set_hostname(&mut self, name: &str) {
         self.hostname = name.into();
+    }
+
+    pub(crate) fn expect_removal(&mut self, declared: Shape) {
+        self.scaling_in_to = Some(declared);
+    }
+
+    pub(crate) fn expects_removal(&self, declared: Shape) -> bool {
+        self.scaling_in_to == Some(declared)
     }
 
     /// Returns whether the role has changed.

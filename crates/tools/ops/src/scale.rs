@@ -29,7 +29,8 @@ pub struct Options {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=15))]
     #[arg(required_unless_present = "shards")]
     replicas: Option<u16>,
-    /// Do nothing unless these numbers need fewer servers than there are
+    /// Do nothing unless these numbers need fewer servers than there are. Also move the witnesses
+    /// off the surplus servers
     #[arg(long)]
     only_in: bool,
     /// Do nothing if DNS replies that the name does not exist, as before the first installation
@@ -87,6 +88,11 @@ impl Shape {
     fn servers(self) -> usize {
         self.data_servers().max(MIN_SERVERS)
     }
+
+    /// How many servers are needed only as witnesses.
+    fn spares(self) -> usize {
+        self.servers() - self.data_servers()
+    }
 }
 
 /// Returns once the deployment is as declared.
@@ -113,13 +119,16 @@ pub fn run(options: &Options) -> Result<(), Error> {
         return Err(Error::TooFewServers(wanted.data_servers(), answering));
     }
     scaler.change_to(wanted)?;
+    if options.only_in {
+        scaler.move_witnesses(wanted)?;
+    }
     let statuses = scaler.statuses();
     let (witnesses, removable): (Vec<&Node>, Vec<&Node>) = scaler
         .members()
         .filter(|node| is_spare(node))
         .partition(|node| statuses.iter().any(|status| scaler.may_be_witness(node, status)));
     // The caller of `--only-in` stops all servers beyond the new number, whatever is printed.
-    let stopped = witnesses.len().saturating_sub(wanted.servers() - wanted.data_servers());
+    let stopped = witnesses.len().saturating_sub(wanted.spares());
     if options.only_in && statuses.iter().any(|status| 2 * stopped > status.witnesses.len()) {
         return Err(Error::WitnessMajority);
     }
@@ -148,16 +157,33 @@ fn is_renamed(error: &client::Error) -> bool {
     reply.to_string().starts_with("ERR unknown command")
 }
 
-/// The numbers that a server reports to the manager, and the clock that an order has to repeat.
-fn report(connection: &mut Connection) -> client::Result<(Shape, String)> {
+/// What a server reports to the manager.
+struct Report {
+    shape: Shape,
+    /// The value that an order has to repeat.
+    clock: String,
+    is_witness_only: bool,
+}
+
+fn report(connection: &mut Connection) -> client::Result<Report> {
     let reply = connection.query(&["DEPLOYMENT", "REPORT"])?;
     let read = || {
         let report = text(&reply)?;
         let mut numbers = info_field(&report, "shape")?.split(' ').skip(1).map(str::parse);
-        let shape = Shape { shards: numbers.next()?.ok()?, replicas: numbers.next()?.ok()? };
-        Some((shape, info_field(&report, "clock")?.into()))
+        Some(Report {
+            shape: Shape { shards: numbers.next()?.ok()?, replicas: numbers.next()?.ok()? },
+            clock: info_field(&report, "clock")?.into(),
+            is_witness_only: info_field(&report, "is_witness_only")? == "true",
+        })
     };
     read().ok_or_else(|| connection.unexpected(&reply))
+}
+
+/// Sends an order, and returns the report on which it is based.
+fn order(connection: &mut Connection, words: &[&str]) -> client::Result<Report> {
+    let report = report(connection)?;
+    connection.query(&[&["DEPLOYMENT", "ORDER", &report.clock], words].concat())?;
+    Ok(report)
 }
 
 fn is_spare(node: &Node) -> bool {
@@ -251,7 +277,7 @@ impl Scaler {
     fn declared(&self, node: &Node) -> client::Result<Shape> {
         let mut connection = self.connector.connect(node.endpoint())?;
         let reply = match connection.query(&["CONFIG", "GET", SHARDS, REPLICAS]) {
-            Err(error) if is_renamed(&error) => return Ok(report(&mut connection)?.0),
+            Err(error) if is_renamed(&error) => return Ok(report(&mut connection)?.shape),
             reply => reply?,
         };
         let number = |name| field(&reply, name)?.parse().ok();
@@ -273,6 +299,36 @@ impl Scaler {
                 shown = step;
             }
         }
+    }
+
+    /// Has the manager replace the witnesses that are about to be stopped. Even one is too many,
+    /// because Kubernetes restarts another server at the same time.
+    fn move_witnesses(&mut self, wanted: Shape) -> client::Result<()> {
+        loop {
+            match self.announce_removal() {
+                Ok(witnesses) if witnesses <= wanted.spares() => return Ok(()),
+                Err(error @ (client::Error::Reply(..) | client::Error::Unexpected(..))) => {
+                    println!("Cannot move the witnesses off the surplus servers: {error}");
+                    return Ok(());
+                }
+                // This also waits for a server that has just gone away.
+                Ok(_) | Err(_) => self.change_to(wanted)?,
+            }
+        }
+    }
+
+    /// Returns how many spares the manager would replace as witnesses. Every server gets the order,
+    /// because one that rejects it may be a manager of an earlier release.
+    fn announce_removal(&self) -> client::Result<usize> {
+        let statuses = self.statuses();
+        let mut count = 0;
+        for node in self.members() {
+            let report = order(&mut self.connector.connect(node.endpoint())?, &["EXPECT-REMOVAL"])?;
+            let mut witnesses = statuses.iter().flat_map(|status| &status.witnesses);
+            let is_witness = witnesses.any(|witness| node.is_at(&witness.address));
+            count += usize::from(is_witness && is_spare(node) && !report.is_witness_only);
+        }
+        Ok(count)
     }
 
     /// Returns a line about a server that has just gone away, and is left to the next round.
@@ -300,15 +356,7 @@ impl Scaler {
         let mut connection = self.connector.connect(node.endpoint())?;
         match connection.configure(&["CONFIG", "SET", SHARDS, &shards, REPLICAS, &replicas]) {
             Err(error) if is_renamed(&error) => {
-                let (_, clock) = report(&mut connection)?;
-                connection.query(&[
-                    "DEPLOYMENT",
-                    "ORDER",
-                    &clock,
-                    "DECLARE",
-                    &shards,
-                    &replicas,
-                ])?;
+                order(&mut connection, &["DECLARE", &shards, &replicas])?;
             }
             result => result?,
         }

@@ -50,7 +50,7 @@ spec:
 {{- $scale := list . "scale" "--only-in" "--shards" (toString .Values.shards) "--replicas" (toString .Values.replicas) }}
 {{- /* Argo CD runs the hook before the first installation too, and only DNS can show that no pod exists yet. */}}
 {{- if not $canLookUp }}{{ $scale = append $scale "--if-exists" }}{{ end }}
-# Before an upgrade or rollback removes pods, this moves the data off them. Otherwise it does nothing.
+# Before an upgrade or rollback removes pods, this moves the data and the witnesses off them. Otherwise it does nothing.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -12,11 +12,18 @@ fn replica_set(count: u16) -> Vec<Server> {
 }
 
 fn deployment(count: u16, more: &str) -> Vec<Server> {
+    deployment_of(&vec![more.into(); count.into()])
+}
+
+/// Starts a server for each of these texts with its own directives.
+fn deployment_of(directives: &[String]) -> Vec<Server> {
     let first = ports::reserve_range(10);
-    let peers = Vec::from_iter((first..first + count).map(at)).join(" ");
-    let directives = format!("deployment-name shop\ndeployment-peers {peers}\n{more}");
-    let start = |port| ServerOptions::new(Program::Holdfast).port(port).config(&directives).start();
-    let servers: Vec<Server> = (first..first + count).map(start).collect();
+    let peers = Vec::from_iter((first..).take(directives.len()).map(at)).join(" ");
+    let start = |(port, more)| {
+        let text = format!("deployment-name shop\ndeployment-peers {peers}\n{more}");
+        ServerOptions::new(Program::Holdfast).port(port).config(&text).start()
+    };
+    let servers: Vec<Server> = (first..).zip(directives).map(start).collect();
     for server in &servers {
         server.client().wait_for_info("deployment_ready", "1");
         server.client().wait_for_info("deployment_state", "ok");
@@ -90,6 +97,21 @@ fn only_in_completes_a_removal_that_was_declared_before() {
     scale(&seed, "2", &["--only-in", "--shards", "1"]).assert_code(0);
     let keys = Vec::from_iter(servers.iter().map(|server| server.client().integer("DBSIZE")));
     assert_eq!(keys, [2, 2, 2, 0]);
+}
+
+/// Kubernetes restarts the first pod of a rolling update while it removes the surplus pods.
+#[test]
+fn after_only_in_the_spares_can_stop_together_with_another_server() {
+    for hosts in [&["a", "a", "b", "c"][..], &["a", "a", "a", "b", "c"]] {
+        let directives = |host| format!("deployment-replicas 3\ndeployment-host {host}");
+        let mut servers = deployment_of(&Vec::from_iter(hosts.iter().map(directives)));
+        let said = scale(&at(servers[0].port), "2", &["--only-in"]).assert_code(0).text();
+        assert!(!said.contains("must keep running"), "{said}");
+        servers[2..].iter_mut().for_each(|server| server.process.kill());
+        until("a write", || {
+            servers[..2].iter().find(|server| server.client().line("SET key 1") == "+OK")
+        });
+    }
 }
 
 #[test]

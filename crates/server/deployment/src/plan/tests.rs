@@ -175,6 +175,16 @@ fn a_witness_is_replaced_before_a_copy() {
 }
 
 #[test]
+fn a_spare_on_its_own_host_is_a_witness_until_it_expects_its_removal() {
+    let set = World::formed(4, 1, 2).with(1, |report| report.host = "first".into());
+    let set = set.with(0, |report| report.host = "first".into());
+    set.expect("step: Making h0:1, h2:1, h3:1 the witnesses");
+    let set = set.with(3, |report| report.expects_removal = true);
+    set.expect("nothing");
+    set.silent(2, 11).expect("step: Making h0:1, h1:1, h3:1 the witnesses");
+}
+
+#[test]
 fn a_copy_is_removed_only_when_all_agree_and_the_rest_is_healthy_and_calm() {
     let fewer = World::formed(4, 1, 3).with_all(|report| report.shape.replicas = 2);
     fewer.expect("step: Removing the surplus replica h3:1");

@@ -70,7 +70,9 @@ pub(super) fn choose<'o>(
         let best = rest.iter().copied().enumerate().min_by_key(|(_, node)| {
             let (in_zone, on_host) = crowding(*node, chosen.iter().copied());
             let is_new = !current.iter().any(|witness| is_witness(*node, witness));
-            (in_zone, on_host, is_spare(*node).then(|| node.rank()), is_new)
+            let spare_rank = is_spare(*node).then(|| node.rank());
+            // A rolling update may stop another witness while such a spare is being removed.
+            (spare_rank.filter(|_| node.expects_removal), in_zone, on_host, spare_rank, is_new)
         });
         let Some((index, _)) = best else { break };
         chosen.push(rest.remove(index));

@@ -125,6 +125,10 @@ impl Node {
                 let words = Vec::from_iter(line.split(' ').map(str::as_bytes));
                 return self.config_set(&words, session, cx);
             }
+            Order::ExpectRemoval => {
+                self.member.expect_removal(self.config.shape());
+                Ok(())
+            }
             Order::Cluster(words) => {
                 return self.run_in_cluster(
                     &words.iter().map(String::as_str).collect::<Vec<_>>(),

@@ -57,6 +57,7 @@ impl Node {
                 || self.shutdown.is_in_progress()
                 || self.recovery.is_closing(),
             is_retained: self.shutdown.is_retained(),
+            expects_removal: self.member.expects_removal(config.shape()),
             holds_pops: self.proxy_route.holds_pops(),
             has_data: self.data.has_data(),
             is_replica: self.role.is_replica(),
