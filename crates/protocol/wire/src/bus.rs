@@ -119,6 +119,8 @@ pub mod own_flag {
     pub const NEW_SHARD: u32 = 1 << 18;
     /// A recovery has removed the receiver of this PONG from the cluster for good.
     pub const GIVEN_UP: u32 = 1 << 19;
+    /// The receiver of this PONG has named a slot that another shard claims with a higher epoch.
+    pub const DISPUTED: u32 = 1 << 20;
 }
 
 /// Holdfast's fields in the reserved bytes of the header.

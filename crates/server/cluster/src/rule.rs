@@ -74,6 +74,8 @@ listed! {
         OwnShard,
         /// A takeover without votes keeps its predecessor's epoch until a majority has seen it.
         ProvisionalEpoch,
+        /// A voter that knows a newer owner of one of those slots is no part of that majority.
+        UndisputedClaim,
         /// A restarted primary serves nothing until it knows that no replica has newer data.
         Recovery,
         /// A claim wins a slot only with a higher epoch than the owner's.

@@ -4,20 +4,23 @@
 //! A partitioned replica does not know the newest epoch, nor which slots its shard has given away.
 //! With a new epoch it could take those back from the shard that has their keys. So it first claims
 //! its primary's slots with that primary's epoch, which wins against no other node, and raises the
-//! epoch once a majority of the voters has seen the claim and had time to correct it.
+//! epoch once a majority of the voters has seen the claim without disputing it. A correction by
+//! UPDATE is not enough: this node ignores one if it does not know the newer owner, or already knows
+//! that owner's epoch, and a voter that has forgotten this node sends none.
 
 use crate::lease::LeaseHolder;
 use crate::members::{Member, MemberKey, Members};
 use machine::{Instant, Span};
 
-/// Time for the UPDATE packets of voters that answer but grant no lease yet.
+/// Time for the UPDATE packets of voters that answer but grant no lease yet. Older versions do not
+/// dispute a claim in any other way.
 const CORRECTION_TIME: Span = Span::millis(500);
 
 /// This node's claim, while it still has the former primary's epoch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Takeover {
     since: Instant,
-    /// Since when a majority of the voters has answered.
+    /// Since when a majority of the voters has answered without a dispute.
     answered: Option<Instant>,
 }
 
@@ -43,9 +46,8 @@ impl Takeover {
                 members.others().filter(|(key, member)| member.is_voter() && counts(*key, member));
             others.count() + 1 >= members.quorum()
         };
-        if is_majority(&|_, voter| voter.times.pong > self.since) {
-            self.answered.get_or_insert(now);
-        }
+        let has_answered = is_majority(&|_, voter| voter.times.consented > Some(self.since));
+        self.answered = has_answered.then(|| self.answered.unwrap_or(now));
         is_majority(&|key, _| lease.has_acknowledged(key))
             || self.answered.is_some_and(|at| now.since(at) >= CORRECTION_TIME)
     }

@@ -1,5 +1,6 @@
 //! Requests, grants and renews the [write lease](crate::lease).
 
+use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::lease::{LeaseReply, LeaseRequest, Standing};
 use crate::members::{Member, MemberKey};
@@ -93,6 +94,9 @@ impl Cluster {
         let is_leaving = header.has_own_flag(own_flag::LEAVING);
         if let Some(member) = self.members.get_mut(key) {
             member.status.is_leaving = is_leaving;
+            let is_disputed = header.has_own_flag(own_flag::DISPUTED)
+                && self.rules.applies(Rule::UndisputedClaim);
+            member.times.consented = (!is_disputed).then_some(now.mono);
         }
         if is_leaving {
             return self.lease.keep_after_close(conn);
@@ -116,8 +120,11 @@ impl Cluster {
         sender: Option<MemberKey>,
         header: &Header,
     ) -> u32 {
+        let owner = header.primary.map_or(sender, |id| self.members.key(NodeId(id)));
+        let is_disputed = self.slots.disputes(owner, header, &self.members);
+        let dispute = if is_disputed { own_flag::DISPUTED } else { 0 };
         if self.is_leaving {
-            return own_flag::LEAVING | own_flag::WITHHELD;
+            return own_flag::LEAVING | own_flag::WITHHELD | dispute;
         }
         let may_write = |key: &MemberKey| {
             self.members.get(*key).is_some_and(Member::is_primary)
@@ -127,7 +134,7 @@ impl Cluster {
         let sender = sender.filter(may_write);
         let reply =
             sender.map_or(LeaseReply::Withheld, |sender| self.answer_request(now, sender, header));
-        reply.flags() | if self.lease.is_held(now.mono) { own_flag::LEASED } else { 0 }
+        reply.flags() | dispute | if self.lease.is_held(now.mono) { own_flag::LEASED } else { 0 }
     }
 
     fn answer_request(&mut self, now: Now, sender: MemberKey, header: &Header) -> LeaseReply {

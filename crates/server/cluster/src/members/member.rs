@@ -68,6 +68,9 @@ pub(crate) struct Times {
     pub(crate) ping_wall: UnixMicros,
     pub(crate) pong: Instant,
     pub(crate) pong_wall: UnixMicros,
+    /// When its last PONG arrived, unless that has [disputed](wire::bus::own_flag::DISPUTED) the
+    /// slots of this node. Unlike `pong`, gossip does not change it.
+    pub(crate) consented: Option<Instant>,
     /// When the last packet arrived from it, on either link.
     pub(crate) last_received: Option<Instant>,
     /// When its last vote request arrived.

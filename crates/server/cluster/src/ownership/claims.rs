@@ -6,7 +6,7 @@ use crate::members::{MemberKey, Members};
 use crate::rule::{Mark, Rule, Rules};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use wire::bus::SlotSet;
+use wire::bus::{Header, SlotSet};
 
 /// The slots that a primary announces as its own, with its config epoch.
 #[derive(Clone, Copy)]
@@ -166,6 +166,21 @@ impl Slots {
     pub(crate) fn newer_owner(&self, claim: Claim<'_>, members: &Members) -> Option<MemberKey> {
         let foreign = self.foreign(claim.sender, claim.slots);
         foreign.iter().find_map(|slot| self.newer_claimant(slot, claim.epoch, members))
+    }
+
+    /// Whether another shard claims one of the slots in a heartbeat with a higher epoch. `owner` is
+    /// the node that has these slots according to the heartbeat, unless that node is unknown.
+    pub(crate) fn disputes(
+        &self,
+        owner: Option<MemberKey>,
+        header: &Header,
+        members: &Members,
+    ) -> bool {
+        let slots = &header.slots;
+        let foreign = owner.map_or_else(|| slots.clone(), |owner| self.foreign(owner, slots));
+        let newer = |slot| self.newer_claimant(slot, header.config_epoch, members);
+        let is_other_shard = |key| owner.is_none_or(|owner| !members.share_shard(owner, key));
+        foreign.iter().filter_map(newer).any(is_other_shard)
     }
 
     /// Whether to ignore `sender`'s claim to a slot that this node is importing: only SETSLOT ends

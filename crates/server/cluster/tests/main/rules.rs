@@ -60,6 +60,7 @@ fn case(rule: Rule) -> (fn(), &'static str) {
         Rule::OwnShard => (a_replica_brings_another_shards_offset, "are lost"),
         Rule::Recovery => (a_primary_restarts_empty, "are lost"),
         Rule::ProvisionalEpoch => (a_takeover_has_missed_a_migration, "the slot was taken back"),
+        Rule::UndisputedClaim => (a_takeover_is_not_corrected, "the slot was taken back"),
         Rule::Outbid => (a_source_has_missed_the_end_of_a_migration, "the slot was taken back"),
         Rule::HigherEpoch | Rule::PacketOrder => {
             (failover_races::a_delayed_claim_of_the_old_primary_does_not_undo_a_takeover, "undone")
@@ -337,6 +338,39 @@ fn a_takeover_has_missed_a_migration() {
     rig.run(Span::secs(3));
     assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), "+OK");
     assert_migrated(&mut rig);
+}
+
+/// Server 1 has the highest epoch, and keeps it when an operator gives it a slot of a shard that is
+/// cut off. It is silent when that shard returns and fails over.
+fn a_takeover_is_not_corrected() {
+    for is_forgotten in [false, true] {
+        let mut rig = Rig::running(1);
+        rig.say(1, "BUMPEPOCH");
+        rig.run(BOUND);
+        rig.cut(&[0, 3]);
+        rig.run(BOUND);
+        for line in ["DELSLOTS 7", "ADDSLOTS 7"] {
+            assert_eq!(rig.say(1, line), "+OK");
+        }
+        rig.run(BOUND);
+        assert_eq!(rig.owner(2, 7), rig.id(1));
+        if is_forgotten {
+            assert_eq!(rig.say(2, &format!("FORGET {}", rig.id(3))), "+OK");
+        }
+        rig.kill(0);
+        rig.pause(1);
+        rig.pause(4);
+        assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), "+OK");
+        rig.world.heal_all();
+        rig.run(BOUND);
+        rig.resume(1);
+        rig.resume(4);
+        rig.run(BOUND);
+        assert!((1..6).all(|index| rig.owner(index, 7) == rig.id(1)), "the slot was taken back");
+        if !is_forgotten {
+            assert_eq!(rig.writer(0), Some(3));
+        }
+    }
 }
 
 fn a_source_has_missed_the_end_of_a_migration() {
