@@ -10,7 +10,7 @@ use testkit::{Outcome, Server, TIMEOUT, retry, wait_until};
 const RECOVER: &str = "lossless recover --witnesses-lost --yes";
 pub(super) const CLUSTER: &str = "cluster-enabled yes\ncluster-node-timeout 2000\n\
                                   deployment-shards 3\ndeployment-replicas 1\n\
-                                  appendonly yes\nappendfsync always";
+                                  appendonly yes\nappendfsync always\nenable-debug-command yes";
 
 /// Sets up to 100 new keys, trying once more after `is_done`. Returns the acknowledged ones.
 fn write_until(port: u16, is_done: impl Fn() -> bool) -> Vec<String> {
@@ -255,6 +255,34 @@ fn a_cluster_that_has_lost_a_shard_forms_again_beside_empty_replacements() {
             |line: &str| line.strip_suffix(" slots) master")?.rsplit('(').next()?.parse().ok();
         check.lines().filter_map(count).filter(|slots| (5400..5530).contains(slots)).count() == 3
     });
+}
+
+#[test]
+fn a_new_node_that_only_another_survivor_knows_is_not_given_up() {
+    let (cluster, survivors, _) = Deployment::cluster_remnant(0);
+    let [seed, other] = [0, 1].map(|index| cluster.servers[survivors[index]].port);
+    expect(seed, "DEBUG DROP-CLUSTER-PACKET-FILTER -2", "OK");
+    let new = cluster.options(cluster.first + 6, "").start();
+    let (id, port) = (query(new.port, "CLUSTER MYID").unwrap(), new.port);
+    expect(other, &format!("CLUSTER MEET 127.0.0.1 {port}"), "OK");
+    expect(other, "CLUSTER NODES", &id);
+    // The survey uses the largest view, which must be that of the seed.
+    let nodes = query(other, "CLUSTER NODES").unwrap();
+    let is_lost_replica =
+        |line: &&str| line.contains(" slave") && !line.contains(&format!(":{seed}@"));
+    let replica = nodes.lines().find(is_lost_replica).expect(&nodes);
+    expect(other, &format!("CLUSTER FORGET {}", &replica[..40]), "OK");
+
+    expect(port, "CONFIG SET requirepass different", "OK");
+    let refusal = cluster.expect_tool(RECOVER, survivors[0], &format!("127.0.0.1:{port}"));
+    assert!(refusal.contains("WRONGPASS") && !refusal.contains("is served by"), "{refusal}");
+    new.client().lines(&["AUTH different", &format!("CONFIG SET requirepass {PASSWORD}")]);
+
+    assert!(!query(seed, "CLUSTER NODES").unwrap().contains(&id));
+    cluster.expect_tool(RECOVER, survivors[0], "is served by");
+    let known = query(other, "CLUSTER NODES").unwrap();
+    assert!(known.contains(&id), "{known}");
+    assert_eq!(known.trim().lines().count(), 3, "{known}");
 }
 
 #[test]
