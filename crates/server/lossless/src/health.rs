@@ -16,7 +16,7 @@ const SLOW_WAITS: u32 = 4;
 /// The most that one wait counts.
 const SINGLE_WAIT: u32 = SLOW_WAITS - 1;
 /// Slow waits are forgotten once there has been none for this long.
-const MEMORY: Span = Span::secs(10);
+pub(crate) const MEMORY: Span = Span::secs(10);
 
 /// What is wrong with a server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -119,18 +119,23 @@ impl Health {
         2 * self.witnesses.iter().filter(|waits| is_slow(waits)).count() > self.witnesses.len()
     }
 
-    /// Packet loss can hold up one connection for seconds, which is only a single wait.
-    fn has_slow_network(&self) -> bool {
-        self.are_most_witnesses(|waits| waits.count >= SINGLE_WAIT)
-            && self.witnesses.iter().any(|waits| waits.count >= SLOW_WAITS)
+    pub(crate) fn sickness(&self) -> Option<Sickness> {
+        self.sickness_within(MEMORY)
     }
 
-    pub(crate) fn sickness(&self) -> Option<Sickness> {
+    /// Ignores the resources whose last slow wait is longer ago than `age`.
+    pub(crate) fn sickness_within(&self, age: Span) -> Option<Sickness> {
+        let is_slow = |waits: &Waits, count| {
+            waits.count >= count && self.observed.since(waits.last_slow) <= age
+        };
+        // Packet loss can hold up one connection for seconds, which is only a single wait.
+        let has_slow_network = self.are_most_witnesses(|waits| is_slow(waits, SINGLE_WAIT))
+            && self.witnesses.iter().any(|waits| waits.count >= SLOW_WAITS);
         let findings = [
             (self.has_failed_disk, Sickness::DiskFailed),
             (self.disk.weight > 0 && self.disk.current > STALLED_DISK, Sickness::DiskStalled),
-            (self.disk.count >= SLOW_WAITS, Sickness::DiskSlow),
-            (self.has_slow_network(), Sickness::NetworkSlow),
+            (is_slow(&self.disk, SLOW_WAITS), Sickness::DiskSlow),
+            (has_slow_network, Sickness::NetworkSlow),
         ];
         findings.into_iter().find_map(|(applies, sickness)| applies.then_some(sickness))
     }

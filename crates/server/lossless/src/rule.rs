@@ -48,6 +48,8 @@ pub enum Rule {
     Retire,
     /// A replica replaces a sick primary only if it is healthier.
     Healthier,
+    /// A slow primary asks to be replaced only while its fault goes on.
+    Ongoing,
 }
 
 #[cfg(test)]

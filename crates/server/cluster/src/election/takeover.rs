@@ -5,8 +5,8 @@
 //! With a new epoch it could take those back from the shard that has their keys. So it first claims
 //! its primary's slots with that primary's epoch, which wins against no other node, and raises the
 //! epoch once a majority of the voters has seen the claim without disputing it. A correction by
-//! UPDATE is not enough: this node ignores one if it does not know the newer owner, or already knows
-//! that owner's epoch, and a voter that has forgotten this node sends none.
+//! UPDATE is not enough: this node ignores one if it does not know the newer owner, or already
+//! knows that owner's epoch, and a voter that has forgotten this node sends none.
 
 use crate::lease::LeaseHolder;
 use crate::members::{Member, MemberKey, Members};

@@ -5,7 +5,7 @@
 
 use super::{Protocol, RANK_DELAY};
 use crate::facts::{Facts, Role};
-use crate::health::Sickness;
+use crate::health::{MEMORY, Sickness};
 use crate::id::Term;
 use crate::record::Record;
 use crate::rule::Rule;
@@ -17,6 +17,10 @@ use std::fmt;
 const REPEAT: Span = Span::millis(200);
 /// A request that has not been repeated for this long is void.
 const VALIDITY: Span = Span::secs(2);
+/// For how long after its last slow wait a primary asks.
+const ONGOING: Span = Span::secs(5);
+// A request, even one that a witness relays, ends before a replica forgets the same fault.
+const _: () = assert!(ONGOING.0 + 2 * VALIDITY.0 < MEMORY.0);
 /// How long a replica tests itself first. The request is a write to its AOF, and it polls the
 /// witnesses meanwhile, so a fault that it shares with the primary shows in this time.
 const SELF_TEST: Span = Span::millis(250);
@@ -82,10 +86,15 @@ impl Protocol {
         self.health.sickness()
     }
 
+    /// The sickness for which a primary asks to be replaced: see [`Rule::Ongoing`].
+    fn ongoing_sickness(&self) -> Option<Sickness> {
+        self.health.sickness_within(if Rule::Ongoing.applies() { ONGOING } else { MEMORY })
+    }
+
     /// The request that a sick primary has to send to its replicas now.
     pub fn next_replacement_request(&mut self, now: Instant) -> Option<ReplacementRequest> {
         let term = self.tenure().filter(|tenure| tenure.replicas_in_sync() > 0)?.record().term;
-        let sickness = self.sickness().filter(|_| now >= self.replacement.next_request)?;
+        let sickness = self.ongoing_sickness().filter(|_| now >= self.replacement.next_request)?;
         self.replacement.next_request = now + REPEAT;
         if !sickness.is_disk_down() {
             self.replacement.rests_until = now + REST;
@@ -103,7 +112,7 @@ impl Protocol {
     /// Whether this primary also asks through the witnesses. Packet loss can hold up its
     /// replication stream for seconds, but rarely all its connections at once.
     pub(super) fn wants_successor(&self) -> bool {
-        self.sickness() == Some(Sickness::NetworkSlow)
+        self.ongoing_sickness() == Some(Sickness::NetworkSlow)
             && self.tenure().is_some_and(|tenure| tenure.replicas_in_sync() > 0)
     }
 

@@ -17,6 +17,7 @@ struct Server {
     has_saved_state: bool,
     shutdown_term: Option<Term>,
     disk: Disk,
+    replicas: Vec<ReplicaProgress>,
     events: Vec<Event>,
 }
 
@@ -72,6 +73,7 @@ impl Shard {
             has_saved_state: true,
             shutdown_term: None,
             disk: Disk::default(),
+            replicas: Vec::new(),
             events,
         });
         self.servers.len() - 1
@@ -106,6 +108,7 @@ impl Server {
             data_term: Some(DataTerm::of(&record())),
             acknowledged: self.has_saved_state.then_some(self.offset),
             disk: self.disk,
+            replicas: &self.replicas,
             ..Facts::idle(&self.identity, self.copy, self.role, self.offset)
         };
         self.events.extend(self.protocol.advance(&facts, now));
@@ -240,6 +243,36 @@ fn one_witness_of_a_later_generation_stops_the_old_shard() {
         let stop = Event::Superseded(Supersession::Recovery);
         assert_eq!(shard.has_event(returned, &stop), rule.is_none());
         assert_eq!(shard.is_elected(returned), rule.is_some());
+    }
+}
+
+#[test]
+fn the_end_of_a_slowdown_of_all_disks_causes_no_failover() {
+    for rule in [None, Some(Rule::Ongoing)] {
+        let mut shard = Shard::without(rule);
+        let (primary, replica) = (shard.start(0, 10), shard.start(1, 10));
+        shard.run(500);
+        shard.servers[replica].role = Role::Replica {
+            primary: "n1",
+            is_linked: true,
+            is_invited: false,
+            watches_lease: true,
+        };
+        let Member { copy, identity } = record().members[1].clone();
+        let (acknowledged, needs_snapshot, priority) = (Some(10), false, 100);
+        let progress = ReplicaProgress { copy, identity, acknowledged, needs_snapshot, priority };
+        shard.servers[primary].replicas.push(progress);
+        for time in (0..15_000).step_by(10) {
+            // Each operation of the first 3 s takes 500 ms.
+            let wait = Span::millis(if time < 3000 { time % 500 } else { 0 });
+            shard.servers.iter_mut().for_each(|server| server.disk.wait = wait);
+            shard.run(10);
+            let now = shard.now;
+            if let Some(request) = shard.servers[primary].protocol.next_replacement_request(now) {
+                shard.servers[replica].protocol.on_replacement_request(request, now);
+            }
+        }
+        assert_eq!(shard.has_event(replica, &Event::Elected(Motive::PrimarySick)), rule.is_some());
     }
 }
 

@@ -136,7 +136,20 @@ impl Site {
             self.start(0, number);
         }
         self.sets[0].progress.borrow_mut().is_hurried = false;
+        if victim == Victim::All && matches!(fault, Fault::SlowDisk | Fault::Delay) {
+            self.check_primaries_stay()?;
+        }
         self.await_postponed_steps()
+    }
+
+    /// Each server forgets its slow waits at another moment, which must not cause a failover.
+    fn check_primaries_stay(&mut self) -> Outcome<()> {
+        let primaries = self.primaries();
+        self.run(Span::secs(15))?;
+        if self.primaries() != primaries {
+            return Err("there has been a failover after the fault".into());
+        }
+        Ok(())
     }
 
     /// The manager postpones optional steps for minutes after a server has often been absent.
