@@ -13,6 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const SHARDS: &str = "deployment-shards";
 const REPLICAS: &str = "deployment-replicas";
+const WITNESS_ONLY: &str = "deployment-witness-only";
 /// A deployment needs this many servers as witnesses, even if fewer hold data.
 const MIN_SERVERS: usize = 3;
 
@@ -179,11 +180,9 @@ fn report(connection: &mut Connection) -> client::Result<Report> {
     read().ok_or_else(|| connection.unexpected(&reply))
 }
 
-/// Sends an order, and returns the report on which it is based.
-fn order(connection: &mut Connection, words: &[&str]) -> client::Result<Report> {
-    let report = report(connection)?;
-    connection.query(&[&["DEPLOYMENT", "ORDER", &report.clock], words].concat())?;
-    Ok(report)
+fn order(connection: &mut Connection, words: &[&str]) -> client::Result<()> {
+    let clock = report(connection)?.clock;
+    connection.query(&[&["DEPLOYMENT", "ORDER", &clock], words].concat()).map(drop)
 }
 
 fn is_spare(node: &Node) -> bool {
@@ -260,12 +259,13 @@ impl Scaler {
         })
     }
 
-    /// How many servers are declared to hold data, or still do: an earlier run may have declared
-    /// the numbers, and been interrupted.
+    /// How many servers are declared to hold data, or are still in use: an earlier run may have
+    /// declared the numbers, and been interrupted.
     fn present_size(&self) -> client::Result<usize> {
         let is_cluster = self.deployment.kind == Kind::Cluster;
         let shards = if is_cluster { self.deployment.serving().count() } else { 1 };
-        let mut size = self.members().filter(|node| !is_spare(node)).count();
+        let with_data = self.members().filter(|node| !is_spare(node)).count();
+        let mut size = with_data + self.spare_witnesses()?;
         for node in self.members() {
             let declared = self.declared(node)?;
             size =
@@ -283,6 +283,26 @@ impl Scaler {
         let number = |name| field(&reply, name)?.parse().ok();
         let shape = || Some(Shape { shards: number(SHARDS)?, replicas: number(REPLICAS)? });
         shape().ok_or_else(|| connection.unexpected(&reply))
+    }
+
+    fn is_witness_only(&self, node: &Node) -> client::Result<bool> {
+        let mut connection = self.connector.connect(node.endpoint())?;
+        match connection.query(&["CONFIG", "GET", WITNESS_ONLY]) {
+            Err(error) if is_renamed(&error) => Ok(report(&mut connection)?.is_witness_only),
+            reply => Ok(field(&reply?, WITNESS_ONLY).is_some_and(|value| value == "yes")),
+        }
+    }
+
+    /// How many witnesses are spares, and so may be among the servers that scaling in removes.
+    fn spare_witnesses(&self) -> client::Result<usize> {
+        let statuses = self.statuses();
+        let mut count = 0;
+        for node in self.members().filter(|node| is_spare(node)) {
+            let mut witnesses = statuses.iter().flat_map(|status| &status.witnesses);
+            let is_witness = witnesses.any(|witness| node.is_at(&witness.address));
+            count += usize::from(is_witness && !self.is_witness_only(node)?);
+        }
+        Ok(count)
     }
 
     /// Declares the numbers, and prints the manager's steps until it has finished.
@@ -305,7 +325,7 @@ impl Scaler {
     /// because Kubernetes restarts another server at the same time.
     fn move_witnesses(&mut self, wanted: Shape) -> client::Result<()> {
         loop {
-            match self.announce_removal() {
+            match self.announce_removal().and_then(|()| self.spare_witnesses()) {
                 Ok(witnesses) if witnesses <= wanted.spares() => return Ok(()),
                 Err(error @ (client::Error::Reply(..) | client::Error::Unexpected(..))) => {
                     println!("Cannot move the witnesses off the surplus servers: {error}");
@@ -317,18 +337,12 @@ impl Scaler {
         }
     }
 
-    /// Returns how many spares the manager would replace as witnesses. Every server gets the order,
-    /// because one that rejects it may be a manager of an earlier release.
-    fn announce_removal(&self) -> client::Result<usize> {
-        let statuses = self.statuses();
-        let mut count = 0;
-        for node in self.members() {
-            let report = order(&mut self.connector.connect(node.endpoint())?, &["EXPECT-REMOVAL"])?;
-            let mut witnesses = statuses.iter().flat_map(|status| &status.witnesses);
-            let is_witness = witnesses.any(|witness| node.is_at(&witness.address));
-            count += usize::from(is_witness && is_spare(node) && !report.is_witness_only);
-        }
-        Ok(count)
+    /// Every server gets the order, because one that rejects it may be a manager of an earlier
+    /// release.
+    fn announce_removal(&self) -> client::Result<()> {
+        self.members().try_for_each(|node| {
+            order(&mut self.connector.connect(node.endpoint())?, &["EXPECT-REMOVAL"])
+        })
     }
 
     /// Returns a line about a server that has just gone away, and is left to the next round.

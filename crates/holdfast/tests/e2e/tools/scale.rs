@@ -115,6 +115,28 @@ fn after_only_in_the_spares_can_stop_together_with_another_server() {
 }
 
 #[test]
+fn only_in_moves_the_witnesses_although_an_earlier_run_has_moved_the_data() {
+    let directives = |host| format!("deployment-replicas 2\ndeployment-host {host}");
+    let servers = deployment_of(&["a", "a", "b", "c"].map(directives));
+    let seed = at(servers[0].port);
+    let said = scale(&seed, "2", &[]).assert_code(0).text();
+    assert!(said.contains("must keep running"), "{said}");
+    let said = scale(&seed, "2", &["--only-in"]).assert_code(0).text();
+    assert!(said.contains(&format!("without data: {}.", at(servers[3].port))), "{said}");
+}
+
+#[test]
+fn only_in_does_not_scale_out_because_of_servers_that_are_only_witnesses() {
+    let directives = |(host, answer)| {
+        format!("deployment-replicas 1\ndeployment-host {host}\ndeployment-witness-only {answer}")
+    };
+    let servers =
+        deployment_of(&[("a", "no"), ("a", "no"), ("b", "yes"), ("c", "yes")].map(directives));
+    let said = scale(&at(servers[0].port), "2", &["--only-in"]).assert_code(0).text();
+    assert!(said.contains("No server has to"), "{said}");
+}
+
+#[test]
 fn a_number_that_is_not_given_stays_as_declared() {
     let servers = deployment(4, "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1");
     let seed = at(servers[0].port);
