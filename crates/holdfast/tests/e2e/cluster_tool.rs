@@ -127,6 +127,28 @@ fn import_copies_function_libraries_or_fails() {
 }
 
 #[test]
+fn import_with_skip_existing_keeps_what_the_cluster_has_and_adds_the_rest() {
+    let (nodes, source) = (Nodes::cluster(Program::Holdfast, 3), Server::start());
+    let import = format!("import {} --from 127.0.0.1:{}", nodes.at(0), source.port);
+    let write = |value: &str| {
+        let function = format!("redis.register_function('f', function() return '{value}' end)");
+        let code = format!("#!lua name=lib\n{function}");
+        assert_eq!(source.client().call(&["FUNCTION", "LOAD", "REPLACE", &code]), "lib");
+        source.client().ok(&format!("MSET {{b}}1 {value} {{b}}2 {value}"));
+    };
+    write("new");
+    nodes.expect(0, &import, "");
+    write("old");
+    source.client().ok("MSET {b}3 old {b}4 old {b}5 old");
+
+    nodes.expect(1, &format!("{import} --skip-existing --replace"), "without --replace");
+    nodes.expect(0, &format!("{import} --skip-existing"), "Imported 3 keys, and skipped 2");
+    assert_eq!(nodes.query(0, "MGET {b}1 {b}2 {b}3 {b}4 {b}5"), "[new new old old old]");
+    assert_eq!(nodes.query(0, "FCALL f 0"), "new");
+    assert_eq!(source.client().integer("DBSIZE"), 2);
+}
+
+#[test]
 fn a_backup_replaces_an_earlier_one_completely_or_not_at_all() {
     let nodes = Nodes::cluster(Program::Holdfast, 3);
     let dir = nodes.nodes[0].dir.path("backup");

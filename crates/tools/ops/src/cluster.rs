@@ -102,6 +102,7 @@ Cluster Manager Commands:
                  --cluster-from-askpass
                  --cluster-copy
                  --cluster-replace
+                 --cluster-skip-existing - keep the keys that the cluster already has
                  --cluster-proxy <host1:port1,...> - import live through these proxies;
                    --cluster-from is then a nutcracker.yml or host1:port1,...
                  --cluster-ignore-other-databases

@@ -58,6 +58,8 @@ pub(super) struct Transfer {
     pub(super) pipeline: usize,
     pub(super) copy: bool,
     pub(super) replace: bool,
+    /// An import leaves the keys and function libraries that the cluster already has.
+    pub(super) skip_existing: bool,
     /// Atomic slot migration is not used.
     pub(super) key_by_key: bool,
     /// Keys outside the pool's database do not stop an import.
@@ -76,6 +78,7 @@ impl Default for Transfer {
             pipeline: 10,
             copy: false,
             replace: false,
+            skip_existing: false,
             key_by_key: false,
             ignore_other_databases: false,
             proxies: Vec::new(),
@@ -233,6 +236,11 @@ impl CommandLine {
         if order.options.witnesses.is_some() && !order.options.lossless {
             return Err("--witnesses needs --lossless".into());
         }
+        let transfer = &order.options.transfer;
+        let is_plain_import = order.subcommand == "import" && transfer.proxies.is_empty();
+        if transfer.skip_existing && (transfer.replace || !is_plain_import) {
+            return Err("Only import takes --skip-existing, without --replace or --proxy.".into());
+        }
         order.options.access.complete().map_err(|error| error.to_string())?;
         if order.options.from_input {
             let last = io::read_to_string(io::stdin()).map_err(|error| error.to_string())?;
@@ -312,6 +320,7 @@ fn option(
         "proxy" => transfer.proxies.extend(value()?.split(',').map(|at| at.trim().to_string())),
         "copy" => transfer.copy = true,
         "replace" => transfer.replace = true,
+        "skip-existing" => transfer.skip_existing = true,
         "ignore-other-databases" => transfer.ignore_other_databases = true,
         "weight" => balance.weights.push(weight(&value()?)?),
         "threshold" => {

@@ -49,11 +49,17 @@ pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
     let replace = Proof::requested(desk.options.transfer.replace);
     load_libraries(desk, &topology, &libraries, replace.as_ref())?;
     let owners = owners(&desk.session, &topology);
+    let from_text = &from_text;
     let mut import =
-        Import { desk, owners: &owners, source, from_text: &from_text, replace, moved: 0 };
+        Import { desk, owners: &owners, source, from_text, replace, moved: 0, skipped: 0 };
     import.all()?;
-    let moved = import.moved;
-    desk.result(|| json!({ "imported": moved }));
+    let Import { moved, skipped, .. } = import;
+    if desk.options.transfer.skip_existing {
+        desk.console.line(format!("*** Imported {moved} keys, and skipped {skipped} that exist"));
+        desk.result(|| json!({ "imported": moved, "skipped": skipped }));
+    } else {
+        desk.result(|| json!({ "imported": moved }));
+    }
     Ok(true)
 }
 
@@ -70,7 +76,8 @@ pub(super) fn libraries(server: &mut Connection) -> client::Result<Vec<Vec<u8>>>
     })
 }
 
-/// Loads libraries on all primaries. Other code under the same name needs `--replace`.
+/// Loads libraries on all primaries. Other code under the same name needs `--replace` or
+/// `--skip-existing`.
 fn load_libraries(
     cx: &Context<'_>,
     topology: &Topology,
@@ -85,10 +92,21 @@ fn load_libraries(
             let mut words: Vec<&[u8]> = vec![b"FUNCTION", b"LOAD"];
             words.extend(replace.map(|_| &b"REPLACE"[..]));
             words.push(code);
-            link.query(&words)?;
+            match link.query(&words) {
+                Err(error) if cx.options.transfer.skip_existing && is_name_taken(&error) => {
+                    cx.console.line(format!("*** Skipping a function library: {error}"));
+                }
+                result => drop(result?),
+            }
         }
     }
     Ok(())
+}
+
+/// Whether FUNCTION LOAD has failed because the server has a library or a function of that name.
+fn is_name_taken(error: &client::Error) -> bool {
+    let client::Error::Reply(_, reply) = error else { return false };
+    reply.to_string().ends_with(" already exists")
 }
 
 /// The value of `--cluster-from`, which is required.
@@ -106,6 +124,7 @@ struct Import<'i, 'd, 'o> {
     /// With a proof, keys that the cluster has already are overwritten.
     replace: Option<Proof>,
     moved: usize,
+    skipped: usize,
 }
 
 impl Import<'_, '_, '_> {
@@ -151,10 +170,20 @@ impl Import<'_, '_, '_> {
         self.source
             .set_timeout(options.transfer.reply_timeout())
             .map_err(|error| error.to_string())?;
-        let result = self.call(&words);
-        self.desk.console.line(if result.is_ok() { "OK" } else { "" });
-        result?;
-        self.moved += 1;
+        match self.source.query(&words) {
+            Ok(_) => {
+                self.desk.console.line("OK");
+                self.moved += 1;
+            }
+            Err(error) if options.transfer.skip_existing && error.is(Code::BusyKey) => {
+                self.desk.console.line("exists");
+                self.skipped += 1;
+            }
+            Err(error) => {
+                self.desk.console.line("");
+                return Err(failed(self.from_text, &error));
+            }
+        }
         Ok(())
     }
 
