@@ -46,6 +46,8 @@ pub struct Shard {
     pub data_term: u64,
     /// It reaches a majority of the witnesses.
     pub has_witness_majority: bool,
+    /// Its witnesses report that others have replaced them.
+    pub has_outdated_witnesses: bool,
     /// The in-sync set.
     pub copies: Vec<Address>,
     pub(crate) id: String,
@@ -119,6 +121,7 @@ impl Shard {
         let number = |field| info.number(field).unwrap_or(0);
         let copies = info.with_prefix("lossless_copy").filter_map(|(_, line)| address(line));
         let generation = info.field("lossless_generation").and_then(Generation::parse);
+        let has_outdated_witnesses = number("lossless_witnesses_outdated") != 0;
         Some(Shard {
             id: info.field("lossless_shard")?.into(),
             term: number("lossless_term"),
@@ -126,7 +129,8 @@ impl Shard {
             earlier_data_term: number("lossless_earlier_data_term"),
             has_witness_majority: 2 * number("lossless_witnesses_reachable")
                 > number("lossless_witnesses")
-                && number("lossless_witnesses_outdated") == 0,
+                && !has_outdated_witnesses,
+            has_outdated_witnesses,
             copies: copies.collect(),
             is_in_sync: number("lossless_in_sync") == 1,
             is_serving: number("lossless_serving") == 1,

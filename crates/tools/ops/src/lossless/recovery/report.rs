@@ -9,6 +9,10 @@ use survey::{Deployment, Kind, Shard};
 
 const NO_TERM: &str = "It has the highest offset. No file records a term, so a replaced primary \
                        may look better than its successor.";
+const REPLACED: &str = "all writes since a change of the witnesses that these servers have \
+                        missed. Other servers have probably replaced them. If any of those can be \
+                        started, do that instead: after this recovery, both sides would accept \
+                        writes.";
 
 /// The plan for an operator.
 pub(super) fn lines(situation: &Situation) -> Vec<String> {
@@ -235,9 +239,12 @@ impl ShardReport<'_> {
     fn missing(&self) -> String {
         let (chosen, is_in_sync) = (self.chosen(), self.plan.in_sync.contains(&self.plan.chosen));
         let (offset, term) = (chosen.offset, data_term(chosen));
-        let last = self.servers[self.plan.newest].shard.as_ref().map_or(0, |shard| shard.term);
+        let newest = self.servers[self.plan.newest].shard.as_ref();
+        let last = newest.map_or(0, |shard| shard.term);
         let mut text = if self.plan.action == Action::Promote {
             return "nothing.".into();
+        } else if newest.is_some_and(|shard| shard.has_outdated_witnesses) {
+            return REPLACED.into();
         } else if is_in_sync && chosen.is_primary {
             "nothing, unless another primary has been elected that no running server knows of."
                 .into()
@@ -280,6 +287,28 @@ impl ShardReport<'_> {
                  it lacks first save their data to a file."
             ),
             Action::None(reason) => format!("none. {}.", reason.trim_end().trim_end_matches('.')),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use recovery::{Choices, Plan};
+
+    #[test]
+    fn a_former_primary_whose_witnesses_have_been_replaced_may_miss_all_later_writes() {
+        for (outdated, expected) in [(0, "nothing, unless"), (1, "all writes since a change")] {
+            let info = format!(
+                "role:master master_repl_offset:9 lossless:blocked lossless_shard:a \
+                 lossless_term:2 lossless_data_term:2 lossless_in_sync:1 lossless_witnesses:3 \
+                 lossless_witnesses_reachable:1 lossless_witnesses_outdated:{outdated}"
+            );
+            let servers = [Server::read("a:1".into(), Vec::new(), &info.replace(' ', "\r\n"), "")];
+            let plan = Plan::new(&servers, Choices { keep: None, witnesses_lost: true }, 1);
+            let (plan, name, unreachable) = (&plan.shards[0], "a:1".into(), BTreeMap::new());
+            let missing = ShardReport { plan, servers: &servers, name, unreachable }.missing();
+            assert!(missing.starts_with(expected), "{missing}");
         }
     }
 }
