@@ -227,12 +227,28 @@ impl Deployment {
         node.map_or(&address.0, |index| &self.nodes[index].host)
     }
 
-    /// Whether a shard serves keys. In a cluster, that takes slots.
+    /// Whether a shard serves keys. In a cluster, that takes slots. Superseded servers count only
+    /// if the shard that has replaced them is unknown, because they then explain an outage.
     pub fn has_keyspace(&self, shard: &Shard) -> bool {
+        let has_data = |shard: &Shard| {
+            !self.nodes[shard.primary].latest.as_deref().is_some_and(Reading::is_spare)
+        };
         match self.kind {
             Kind::Cluster => !shard.slots.is_empty(),
-            _ => !self.nodes[shard.primary].latest.as_deref().is_some_and(Reading::is_spare),
+            Kind::Replication if self.is_superseded(shard) => {
+                !self.shards.iter().any(|other| has_data(other) && self.is_served(other))
+            }
+            _ => has_data(shard),
         }
+    }
+
+    /// Whether a recovery has given up all running servers of the shard.
+    pub fn is_superseded(&self, shard: &Shard) -> bool {
+        let readings = shard.servers().filter_map(|node| self.nodes[node].reading());
+        let mut causes =
+            readings.map(|reading| reading.info.field("lossless_superseded")).peekable();
+        causes.peek().is_some()
+            && causes.all(|cause| cause.is_some_and(|cause| cause != "duplicate"))
     }
 
     /// Whether its servers have the `deployment-*` directives.

@@ -287,6 +287,11 @@ impl Reading {
         }
     }
 
+    /// Whether the server has stopped serving for good, because another has taken its role.
+    pub fn is_superseded(&self) -> bool {
+        self.info.field("lossless_superseded").is_some()
+    }
+
     /// `maxmemory`, unless there is no limit.
     pub fn memory_limit(&self) -> Option<u64> {
         self.info.number("maxmemory").filter(|limit| *limit > 0)

@@ -210,7 +210,8 @@ fn a_recovered_survivor_restarts_and_is_not_replaced_by_servers_that_return() {
         assert!(query(set.servers[*index].port, "SET a old").is_err());
     }
     expect(set.proxy(survivor), "GET a", "new");
-    set.expect_tool("doctor", old, "superseded");
+    let report = set.expect_tool("doctor", old, "superseded");
+    assert!(!report.contains("is blocked") && !report.contains("Start the witnesses"), "{report}");
     set.expect_tool("lossless recover --yes", survivor, "become replicas of");
     set.settle();
     set.servers.iter().for_each(|server| expect(server.port, "GET a", "new"));

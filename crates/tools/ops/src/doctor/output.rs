@@ -138,6 +138,7 @@ fn node_table(deployment: &Deployment) -> Vec<String> {
             (None, _) if node.is_rejecting => String::from("replies with an error"),
             (None, _) => String::from("unreachable"),
             _ if node.reading().is_some_and(Reading::is_loading) => String::from("loading"),
+            _ if node.reading().is_some_and(Reading::is_superseded) => String::from("superseded"),
             (Some(Some("up")), Some(lag @ 1..)) => format!("{} behind", size(lag)),
             (Some(Some("up") | None), _) => String::from("ok"),
             (Some(Some(link)), _) => format!("link {link}"),

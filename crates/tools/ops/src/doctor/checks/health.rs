@@ -174,8 +174,11 @@ fn unknown_replicas(report: &mut Report<'_>) {
 
 fn links(report: &mut Report<'_>) {
     let deployment = report.deployment;
-    let is_linked =
-        |node: &Node| node.reading().and_then(Reading::link).is_none_or(|link| link == "up");
+    // A superseded server has closed its link on purpose, and has a check of its own.
+    let is_active = |reading: &&Reading| !reading.is_superseded();
+    let is_linked = |node: &Node| {
+        node.reading().filter(is_active).and_then(Reading::link).is_none_or(|link| link == "up")
+    };
     let unlinked = (0..deployment.nodes.len()).filter(|node| !is_linked(&deployment.nodes[*node]));
     let (syncing, down): (Vec<usize>, Vec<usize>) =
         unlinked.partition(|node| deployment.is_syncing(&deployment.nodes[*node]));

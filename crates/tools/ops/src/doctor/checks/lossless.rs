@@ -61,10 +61,9 @@ fn asynchronous_primary(report: &mut Report<'_>, shard: &Shard) {
 
 fn superseded_servers(report: &mut Report<'_>) {
     for node in &report.deployment.nodes {
-        let Some(info) = node.reading().map(|reading| &reading.info) else { continue };
-        if info.field("lossless_superseded").is_some() {
+        if let Some(reading) = node.reading().filter(|reading| reading.is_superseded()) {
             let message = format!("{} has been superseded, and serves no data.", node.name());
-            let remedy = format!("{}.", info.field("lossless_reason").unwrap_or_default());
+            let remedy = format!("{}.", reading.info.field("lossless_reason").unwrap_or_default());
             report.add("lossless-state", Severity::Warning, message, &remedy);
         }
     }
@@ -98,7 +97,10 @@ fn state(report: &mut Report<'_>, shard: &Shard, status: &Status) {
     let primary = deployment.nodes[shard.primary].reading().filter(|_| !status.is_in_sync);
     let is_restored =
         primary.is_some_and(|reading| reading.info.field("startup_data") == Some("restored"));
-    let recover = |first: &str| format!("{first} {}", outage::recover(deployment, shard));
+    let recover = |first: &str| {
+        outage::replacement(deployment, shard)
+            .unwrap_or_else(|| format!("{first} {}", outage::recover(deployment, shard)))
+    };
     let mut failed = status.witnesses.iter().filter(|witness| !witness.is_ok());
     let awaits_disk = failed.any(|witness| has_sick_disk(report, &witness.address));
     let remedy = match status.state {

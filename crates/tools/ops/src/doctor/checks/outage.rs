@@ -3,8 +3,9 @@
 use survey::{Deployment, Kind, Node, Shard};
 
 const ASYNCHRONOUS: &str = "Writes that the replica has not received are lost";
-const SUPERSEDED: &str = "A recovery has replaced the servers of this shard. Do not recover them \
-                          again: run doctor with the address of a recovered server.";
+const SUPERSEDED: &str = "A recovery has replaced the servers of this shard. Do not give up their \
+                          witnesses again: start the recovered servers, and run doctor with the \
+                          address of one of them.";
 const REJECTED: &str = "rejects the credentials of these servers, which may have been replaced. Do \
                         not recover them: run doctor with that address and its password. If that \
                         server is unrelated, stop it first.";
@@ -17,7 +18,7 @@ const TRUST: &str =
 /// The remedy for a shard whose primary is down, or which has only replicas.
 pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
     if deployment.lossless(shard).is_some() {
-        return recover(deployment, shard);
+        return replacement(deployment, shard).unwrap_or_else(|| recover(deployment, shard));
     }
     let offset =
         |node: &usize| deployment.nodes[*node].reading()?.info.number("master_repl_offset");
@@ -58,20 +59,22 @@ pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
     }
 }
 
-/// The remedy for a lossless shard that has no serving primary.
-pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
-    if is_superseded(deployment, shard) {
-        return SUPERSEDED.into();
+/// The remedy if other servers may have replaced those of a lossless shard. It excludes all other
+/// advice: starting more of the former servers could give them a majority again.
+pub(super) fn replacement(deployment: &Deployment, shard: &Shard) -> Option<String> {
+    if deployment.is_superseded(shard) {
+        return Some(SUPERSEDED.into());
     }
     let field = |name| {
         let mut readings = shard.servers().filter_map(|node| deployment.nodes[node].reading());
         readings.find_map(|reading| reading.info.field(name))
     };
-    if let Some(peer) = field("deployment_rejected_by") {
-        return format!("{peer} {REJECTED}");
-    } else if field("lossless_witnesses_outdated").is_some() {
-        return REPLACED.into();
-    }
+    let rejected = field("deployment_rejected_by").map(|peer| format!("{peer} {REJECTED}"));
+    rejected.or_else(|| field("lossless_witnesses_outdated").map(|_| REPLACED.into()))
+}
+
+/// The remedy for a lossless shard that has no serving primary.
+pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
     let mut nodes =
         shard.sentinels.iter().copied().chain(shard.servers()).map(|node| &deployment.nodes[node]);
     let seed = nodes.find(|node| node.reading().is_some());
@@ -93,13 +96,6 @@ pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
         "Acknowledged writes that no running server has are lost"
     };
     format!("To end the outage now, {first}run {command}, which shows its plan first. {risk}.")
-}
-
-/// Whether a recovery has given up all running servers of the shard.
-fn is_superseded(deployment: &Deployment, shard: &Shard) -> bool {
-    let readings = shard.servers().filter_map(|node| deployment.nodes[node].reading());
-    let mut causes = readings.map(|reading| reading.info.field("lossless_superseded")).peekable();
-    causes.peek().is_some() && causes.all(|cause| cause.is_some_and(|cause| cause != "duplicate"))
 }
 
 fn without_replica(deployment: &Deployment) -> String {

@@ -32,7 +32,10 @@ pub(super) fn check(report: &mut Report<'_>) {
             let is_witnessed = |shard| {
                 deployment.lossless(shard).is_some_and(|status| status.has_witness_failover)
             };
-            electorate.check(report, is_one_host || deployment.serving().all(is_witnessed));
+            let is_running =
+                |shard: &&Shard| shard.servers().any(|node| !deployment.nodes[node].is_down());
+            let has_witnesses = deployment.serving().filter(is_running).all(is_witnessed);
+            electorate.check(report, is_one_host || has_witnesses);
         }
         Kind::Sentinel => {
             for shard in &deployment.shards {

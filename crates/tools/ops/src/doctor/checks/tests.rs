@@ -239,9 +239,20 @@ fn the_state_and_the_witnesses_of_a_lossless_shard_are_checked() {
     expect(&with("ok", ["a:1", "a:9", "c:9"]), "a:9", &expected);
     let lost = risks(&with("lost", all).down("a:1").assemble("a:9"));
     assert!(lost.iter().any(|risk| risk.remedy.contains("lossless recover a:9")), "{lost:#?}");
-    let replaced = with("blocked", all).info("a:1", "lossless_witnesses_outdated:1");
-    let replaced = risks(&replaced.assemble("a:9"));
-    assert!(replaced.iter().any(|risk| risk.remedy.contains("been replaced")), "{replaced:#?}");
+}
+
+#[test]
+fn servers_that_may_have_been_replaced_get_no_advice_to_start_their_witnesses() {
+    for (field, remedy) in [
+        ("lossless_witnesses_outdated:1", "These servers may have been replaced"),
+        ("deployment_rejected_by:d:1", "d:1 rejects the credentials"),
+        ("lossless_superseded:recovery", "A recovery has replaced"),
+    ] {
+        let witnesses = ["a:9", "b:9 down", "c:9 down"];
+        let shard = lossless(group(&["a:9", "b:9", "c:9"], 2), "blocked", "b:1", witnesses);
+        let risks = risks(&shard.info("a:1", field).info("b:1", field).assemble("a:9"));
+        assert!(risks.iter().any(|risk| risk.remedy.starts_with(remedy)), "{risks:#?}");
+    }
 }
 
 #[test]
@@ -280,6 +291,15 @@ fn a_failover_that_waits_for_the_timeout_is_reported() {
         &["warning lossless-failover: A silent primary is replaced only after down-after"],
     );
     expect(&serving().info("a:1", "lossless_witness_failover:1"), "a:9", &[]);
+}
+
+#[test]
+fn a_shard_without_servers_does_not_make_a_lossless_cluster_depend_on_its_primaries() {
+    let witnessed = "lossless:ok\nlossless_witness_failover:1";
+    let fixture = good_cluster().info("a:1", witnessed).info("b:1", witnessed);
+    let risks = risks(&fixture.down("c:1").down("a:2").assemble("a:1"));
+    let checks = Vec::from_iter(risks.iter().map(|risk| risk.check));
+    assert!(checks.contains(&"unreachable") && !checks.contains(&"quorum"), "{risks:#?}");
 }
 
 #[test]
