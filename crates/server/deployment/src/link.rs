@@ -18,7 +18,7 @@ const ORDER_TIMEOUT: Span = Span::secs(5);
 const MAX_REPLY: usize = 1 << 20;
 /// The remedies for rejected credentials.
 const REJECTION_REMEDY: &str = "Use the same requirepass on all servers, or set masteruser and \
-                                masterauth. If this server has been replaced, stop it";
+                                masterauth. If either server has been replaced, stop that one";
 
 /// How a request has ended. An error completes a sentence that begins with the address.
 pub(crate) enum Outcome {

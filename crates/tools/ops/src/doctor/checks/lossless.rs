@@ -22,7 +22,7 @@ const UPGRADE: &str = "Replace that replica with this version of Holdfast, or se
 pub(super) fn check(report: &mut Report<'_>) {
     let deployment = report.deployment;
     let status = |shard| Some((shard, deployment.lossless(shard)?));
-    let shards: Vec<(&Shard, Status)> = deployment.serving().filter_map(status).collect();
+    let mut shards: Vec<(&Shard, Status)> = deployment.serving().filter_map(status).collect();
     deployment.serving().for_each(|shard| asynchronous_primary(report, shard));
     superseded_servers(report);
     sick_hosts(report);
@@ -31,6 +31,12 @@ pub(super) fn check(report: &mut Report<'_>) {
     }
     for (shard, status) in &shards {
         state(report, shard, status);
+    }
+    // Servers that may have been replaced must not be repaired.
+    shards.retain(|(shard, status)| {
+        status.is_serving || outage::replacement(deployment, shard).is_none()
+    });
+    for (shard, status) in &shards {
         replicas(report, shard, status);
         unsaved_directives(report, shard);
     }

@@ -3,9 +3,9 @@
 use survey::{Deployment, Kind, Node, Shard};
 
 const ASYNCHRONOUS: &str = "Writes that the replica has not received are lost";
-const SUPERSEDED: &str = "A recovery has replaced the servers of this shard. Do not give up their \
-                          witnesses again: start the recovered servers, and run doctor with the \
-                          address of one of them.";
+const SUPERSEDED: &str = "A recovery has replaced the servers of this shard. Do not recover them \
+                          as a shard of their own: run doctor with the address of a recovered \
+                          server. To use them again, see 'Servers that return' in the manual.";
 const REJECTED: &str = "rejects the credentials of these servers, which may have been replaced. Do \
                         not recover them: run doctor with that address and its password. If that \
                         server is unrelated, stop it first.";

@@ -252,6 +252,7 @@ fn servers_that_may_have_been_replaced_get_no_advice_to_start_their_witnesses() 
         let shard = lossless(group(&["a:9", "b:9", "c:9"], 2), "blocked", "b:1", witnesses);
         let risks = risks(&shard.info("a:1", field).info("b:1", field).assemble("a:9"));
         assert!(risks.iter().any(|risk| risk.remedy.starts_with(remedy)), "{risks:#?}");
+        assert!(!risks.iter().any(|risk| risk.remedy.contains("Start the wit")), "{risks:#?}");
     }
 }
 

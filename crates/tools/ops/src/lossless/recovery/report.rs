@@ -280,7 +280,8 @@ impl ShardReport<'_> {
             ),
             Action::NewGeneration => format!(
                 "{chosen} starts a new generation, as its primary and only witness. The \
-                 unreachable servers are given up: they stop when they reach the new generation."
+                 unreachable servers are given up: they stop serving when they reach the new \
+                 generation."
             ),
             Action::Complete => format!(
                 "the superseded servers become replicas of {chosen}. Those that have writes which \
