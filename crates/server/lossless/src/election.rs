@@ -146,6 +146,8 @@ pub(crate) struct Election {
     pub(crate) has_waited: bool,
     /// For this long after its start, it does not outbid another candidate.
     pub(crate) yield_time: Span,
+    /// The term of this server's election that this one has replaced, which is not a rival's.
+    pub(crate) abandoned: Option<Term>,
     /// The result of comparing such a copy with those of the running servers.
     comparison: Comparison,
     /// The witnesses know no shard of this server, so it founds one once its files are saved.
@@ -206,8 +208,17 @@ impl Election {
             is_unconfirmed: false,
             has_waited: false,
             yield_time: Span(0),
+            abandoned: None,
             comparison: Comparison::Verified,
             is_founding: false,
+        }
+    }
+
+    /// The term for which it has asked the witnesses.
+    pub(crate) fn term(&self) -> Option<Term> {
+        match &self.stage {
+            Stage::Promise(_, term) => Some(*term),
+            _ => self.storing().map(|record| record.term),
         }
     }
 
@@ -392,17 +403,21 @@ impl Election {
             return Ok(None);
         }
         let answers: Vec<&Answer> = views.answers().filter(|answer| is_fresh(answer)).collect();
-        let has_rival = answers.iter().any(|answer| answer.reply.promised > record.term);
+        let mut promises = answers.iter().map(|answer| answer.reply.promised);
+        let has_rival = promises.any(|term| term > record.term && Some(term) != self.abandoned);
         let yields = has_rival && now.since(self.began) < self.yield_time;
         if yields || !self.compare(record, &answers, facts)? {
             return Ok(None);
         }
         let primary = record.primary();
+        let data_term = facts.data_term.and_then(|data_term| data_term.in_shard(record.shard));
+        let is_reelected =
+            data_term.is_some_and(|term| term < record.term) && Rule::Reelected.applies();
         let may_depose = primary.copy == facts.copy
             || !Rule::Lapse.applies()
             || match (self.motive, facts.role) {
                 (Motive::PrimaryFailed, Role::Replica { primary: failed, .. }) => {
-                    primary.identity.name() == failed
+                    primary.identity.name() == failed && !is_reelected
                 }
                 (Motive::PrimarySick, _) => self.succeeds == Some(record.term),
                 (motive, _) => matches!(motive, Motive::Requested | Motive::Takeover { .. }),
@@ -418,6 +433,7 @@ impl Election {
             Motive::Operator if views.has_quorum(record, is_late) => Err(Failure::PrimaryServing),
             Motive::Operator => Ok(None),
             Motive::Lapse => Err(Failure::PrimaryServing),
+            Motive::PrimaryFailed if is_reelected => Err(Failure::PrimaryServing),
             _ => Err(Failure::Superseded),
         }
     }

@@ -376,8 +376,9 @@ impl Protocol {
 impl Protocol {
     /// Starts an election, replacing any other. A server without a shard finds or founds one.
     pub fn stand(&mut self, motive: Motive, now: Instant) {
+        let abandoned = self.election().and_then(Election::term);
         self.step_down();
-        let election = match &self.record {
+        let mut election = match &self.record {
             Some(record) => Election::new(record.shard, motive, now),
             None => {
                 self.forget_answers();
@@ -389,6 +390,7 @@ impl Protocol {
                 )
             }
         };
+        election.abandoned = abandoned;
         self.activity = Activity::Electing(Box::new(election));
     }
 
