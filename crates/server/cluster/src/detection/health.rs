@@ -2,7 +2,7 @@
 
 use super::may_be_restarting;
 use crate::config::Config;
-use crate::members::Members;
+use crate::members::{Member, Members};
 use crate::version::Version;
 use machine::{Instant, Level, Out, Span};
 use wire::bus::flag;
@@ -37,6 +37,8 @@ pub(crate) struct Health {
     busy: Busy,
     /// When nodes.conf was loaded.
     began: Instant,
+    /// The witnesses have elected this node since it restarted.
+    is_reelected: bool,
     /// When this node was last in a minority partition.
     minority: Option<Instant>,
 }
@@ -97,6 +99,21 @@ impl Health {
         }
     }
 
+    /// Notes that the witnesses have elected this restarted primary again.
+    pub(crate) fn note_reelection(&mut self) {
+        self.is_reelected = true;
+    }
+
+    /// Whether a primary that has just started still waits for newer claims. No replica replaces
+    /// a reelected primary, so that one only waits until no node can have such a claim.
+    fn is_starting(&self, has_lease: bool, members: &Members, now: Instant) -> bool {
+        let consents = |member: &Member| member.boot.is_some() && member.times.consented.is_some();
+        now.since(self.began) < WRITABLE_DELAY
+            && !(self.is_reelected
+                && has_lease
+                && members.others().all(|(_, member)| consents(member)))
+    }
+
     /// Has the state recomputed even if the configuration is unchanged.
     pub(crate) fn invalidate(&mut self) {
         self.as_of = None;
@@ -118,7 +135,7 @@ impl Health {
         self.as_of = Some(inputs.version);
         let is_resized = core::mem::replace(&mut self.size, members.voters()) != self.size;
         let is_primary = members.me().is_primary();
-        if is_primary && !self.ok && now.since(self.began) < WRITABLE_DELAY {
+        if is_primary && !self.ok && self.is_starting(inputs.has_lease, members, now) {
             return is_resized;
         }
         let voters = || members.iter().map(|(_, member)| member).filter(|member| member.is_voter());

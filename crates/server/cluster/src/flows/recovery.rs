@@ -69,9 +69,12 @@ impl Cluster {
                 self.send_to_data_plane(ToNode::CopyFromReplica, out);
             }
             Step::AwaitOperator => self.remind_operator(now, out),
+            Step::Serve if self.data.lossless != Lossless::Off => {
+                self.health.note_reelection();
+                self.end_recovery(now, "the witnesses have elected it", out);
+            }
             Step::Serve => {
                 let why = match report.start {
-                    _ if self.data.lossless != Lossless::Off => "the witnesses have elected it",
                     StartupData::Clean => "the files of a clean shutdown are complete",
                     StartupData::Restored => "the data files were restored",
                     _ if situation.outstanding => "no newer data arrived in cluster-node-timeout",

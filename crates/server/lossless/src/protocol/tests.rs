@@ -3,7 +3,7 @@
 use super::*;
 use crate::data_term::DataTerm;
 use crate::facts::Identity;
-use crate::id::WitnessId;
+use crate::id::{Term, WitnessId};
 use crate::links::Requester;
 use crate::message::{Reply, Request};
 use crate::rule::{REMOVED, Rule};
@@ -29,17 +29,22 @@ fn advance_as(protocol: &mut Protocol, role: Role<'_>, now: Instant) -> Option<E
 }
 
 fn answer(protocol: &mut Protocol, witness: u16, record: Record) {
+    let promised = record.term;
+    answer_at(protocol, witness, record, promised, Instant(1));
+}
+
+fn answer_at(protocol: &mut Protocol, witness: u16, record: Record, promised: Term, now: Instant) {
     let address = Address::new("w", witness).unwrap();
-    assert!(protocol.next_request(&address, Instant(1)).is_some());
+    assert!(protocol.next_request(&address, now).is_some());
     let reply = Reply {
         witness: WitnessId(witness.into()),
         is_accepted: true,
-        promised: record.term,
+        promised,
         lease_left: Span::secs(1),
         record: Some(record),
         attendance: None,
     };
-    protocol.on_reply(&address, reply, Instant(1));
+    protocol.on_reply(&address, reply, now);
 }
 
 #[test]
@@ -82,6 +87,28 @@ fn a_primary_that_has_been_elected_again_is_not_deposed_for_its_earlier_failure(
         (1..=3).for_each(|witness| answer(&mut protocol, witness, new.clone()));
         protocol.advance(&facts, Instant(1));
         assert_eq!(protocol.election().and_then(Election::term).is_some(), deposes);
+    }
+}
+
+#[test]
+fn a_last_choice_yields_to_a_rival_but_not_to_its_own_earlier_election() {
+    for is_own in [true, false] {
+        let old = record("1.1 1", "1@h:1,2@h:2");
+        let mut protocol = Protocol::new(Some(old.clone()), Vec::new(), 1);
+        protocol.stand(Motive::Requested, Instant(1));
+        advance(&mut protocol);
+        (1..=3).for_each(|witness| answer(&mut protocol, witness, old.clone()));
+        advance(&mut protocol);
+        let own = protocol.election().and_then(Election::term).unwrap();
+
+        let now = Instant(1) + Span::millis(10);
+        protocol.stand(Motive::PrimaryFailed, now);
+        protocol.yield_to_rivals();
+        advance_as(&mut protocol, REPLICA, now);
+        let promised = if is_own { own } else { Term { number: own.number + 1, ..own } };
+        (1..=3).for_each(|witness| answer_at(&mut protocol, witness, old.clone(), promised, now));
+        advance_as(&mut protocol, REPLICA, now);
+        assert_eq!(protocol.election().and_then(Election::term).is_some(), is_own);
     }
 }
 
