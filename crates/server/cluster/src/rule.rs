@@ -90,6 +90,8 @@ listed! {
         Release,
         /// It keeps that slot against a later epoch of the source's shard.
         Outbid,
+        /// A node keeps its open slots when its shard gets a new primary.
+        OpenSlotsStay,
         /// A primary that may have been replaced takes no new epoch.
         NoEpochWhenReplaced,
         /// Nor does a lossless primary without the witnesses' lease, whatever its write lease.

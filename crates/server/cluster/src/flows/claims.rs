@@ -97,6 +97,10 @@ impl Cluster {
             Some(id) => self.follow(now, id, out),
             None => self.leave_sub_replica(now, out),
         }
+        if self.members.me().is_primary() && self.members.share_shard(self.members.my_key(), sender)
+        {
+            self.slots.close_lost(&self.members);
+        }
         outcome.losers().next().is_some()
     }
 

@@ -98,6 +98,13 @@ impl Cluster {
         if self.members.me().is_primary() {
             self.view.lineage = Some(self.lineage_with(id));
         }
+        let is_own_shard = |new| self.members.share_shard(self.members.my_key(), new);
+        if self.members.key(id).is_some_and(is_own_shard) && self.rules.applies(Rule::OpenSlotsStay)
+        {
+            self.slots.keep_open_as_replica();
+        } else {
+            self.slots.close_all();
+        }
         let (me, member) = (self.members.my_key(), self.members.me_mut());
         let concedes = member.is_primary() && self.epochs.acknowledged.is_some();
         member.become_replica(Some(id));
@@ -109,7 +116,6 @@ impl Cluster {
         self.members.forget_successions(me);
         self.members.adopt_shard_id();
         self.grantor.forget(me);
-        self.slots.close_all();
         self.election.reset();
         self.takeover = None;
         self.revoke_lease(out);

@@ -70,6 +70,8 @@ impl Slots {
             awaits_primary: self.awaits_primary(claim, members),
             ..ClaimOutcome::default()
         };
+        let is_own_shard =
+            members.share_shard(sender, members.my_key()) && rules.applies(Rule::OpenSlotsStay);
         let contested = Claim { slots: &claim.slots.without(&owned), ..claim };
         for (first, last) in self.contest(contested, has_lease, &mut outcome, members, rules) {
             let owner = self.owner(first);
@@ -81,8 +83,11 @@ impl Slots {
                 members.on_replaced(old, claim.epoch);
             }
             self.set_run((first, last), Some(sender), members);
-            // Any migration of this slot is over.
-            self.open.claimed(first);
+            if is_own_shard {
+                self.open.claimed_in_shard(first);
+            } else {
+                self.open.claimed(first);
+            }
         }
         outcome
     }

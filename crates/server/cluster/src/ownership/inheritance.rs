@@ -24,8 +24,8 @@ impl Slots {
         let me = members.my_key();
         self.set_all(&inherited.union(&self.given_without_claim(members)), Some(me), members);
         // Only the open slots that agree with the new ownership stay.
+        self.close_lost(members);
         let mine = self.of(me);
-        self.open.migrating.retain(|slot, _| mine.contains(slot));
         self.open.importing.retain(|slot, _| !mine.contains(slot));
     }
 

@@ -94,11 +94,20 @@ impl OpenSlots {
         }
     }
 
-    /// Ends the migration of a slot that another owner has claimed.
+    /// Ends the migration of a slot that another shard has claimed.
     pub(super) fn claimed(&mut self, slot: u16) {
         self.migrating.remove(slot);
         self.imported.remove(slot);
         self.released.remove(slot);
+    }
+
+    /// A primary of this node's shard has claimed a slot. The keys that have left the slot are
+    /// still missing, so the slot stays open.
+    pub(super) fn claimed_in_shard(&mut self, slot: u16) {
+        self.imported.remove(slot);
+        if let Some(target) = self.released.remove(slot) {
+            self.migrating.insert(slot, target);
+        }
     }
 
     /// Whether a slot is migrating to this node.
@@ -144,6 +153,18 @@ impl Slots {
 
     pub(crate) fn close_all(&mut self) {
         self.open.clear();
+    }
+
+    /// This node begins to replicate from a primary of its own shard. The open slots describe its
+    /// data, with which it may be elected before that primary has sent the current list.
+    pub(crate) fn keep_open_as_replica(&mut self) {
+        self.open.released.retain(|_, _| false);
+    }
+
+    /// Closes the migrating slots that this primary does not own.
+    pub(crate) fn close_lost(&mut self, members: &Members) {
+        let mine = self.of(members.my_key());
+        self.open.migrating.retain(|slot, _| mine.contains(slot));
     }
 
     /// The open slots as the data plane sees them; `None` if there are none.

@@ -1,6 +1,7 @@
 //! Slot migration with CLUSTER SETSLOT.
 
-use crate::rig::{Rig, SECOND, TIMEOUT};
+use crate::rig::{BOUND, Rig, SECOND, TIMEOUT};
+use crate::stub::Link;
 use machine::Span;
 
 impl Rig {
@@ -143,6 +144,33 @@ fn a_promoted_replica_of_the_target_continues_the_migration() {
     rig.wait("takeover", Span::secs(10), |rig| rig.owner(0, 6000) == four);
     rig.wait("the source turns to it", SECOND, |rig| rig.open(0) == " [7->-4]");
     assert_eq!((rig.owner(4, 7), rig.open(4)), (zero, " [7-<-0]".into()));
+}
+
+#[test]
+pub(crate) fn open_slots_survive_two_failovers_without_a_sync() {
+    // The former primary is elected, or the other replica.
+    for last in [0, 4] {
+        let mut rig = Rig::running(1).with_two_replicas();
+        rig.open_slot(7, 0, 2);
+        rig.open_slot(16000, 2, 0);
+        rig.run(SECOND);
+        rig.servers[last].seen.borrow_mut().link = Link::Down;
+        assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), "+OK");
+        rig.wait("a failover", BOUND, |rig| rig.writer(0) == Some(3));
+        rig.run(SECOND);
+        rig.kill(3);
+        assert_eq!(rig.say(last, "FAILOVER TAKEOVER"), "+OK");
+        rig.wait("a second failover", BOUND, |rig| rig.writer(0) == Some(last));
+        assert_eq!(rig.open(last), " [7->-2] [16000-<-2]", "the slots are closed");
+    }
+}
+
+#[test]
+fn a_replica_that_joins_another_shard_closes_its_slots() {
+    let mut rig = opened(1);
+    rig.wait("the replica knows", SECOND, |rig| rig.open(3) == " [7->-1]");
+    assert_eq!(rig.say(3, &format!("REPLICATE {}", rig.id(2))), "+OK");
+    assert_eq!(rig.open(3), "");
 }
 
 #[test]

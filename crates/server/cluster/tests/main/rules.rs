@@ -62,6 +62,9 @@ fn case(rule: Rule) -> (fn(), &'static str) {
         Rule::ProvisionalEpoch => (a_takeover_has_missed_a_migration, "the slot was taken back"),
         Rule::UndisputedClaim => (a_takeover_is_not_corrected, "the slot was taken back"),
         Rule::Outbid => (a_source_has_missed_the_end_of_a_migration, "the slot was taken back"),
+        Rule::OpenSlotsStay => {
+            (migration::open_slots_survive_two_failovers_without_a_sync, "the slots are closed")
+        }
         Rule::HigherEpoch | Rule::PacketOrder => {
             (failover_races::a_delayed_claim_of_the_old_primary_does_not_undo_a_takeover, "undone")
         }
