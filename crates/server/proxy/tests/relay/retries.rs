@@ -1,6 +1,6 @@
 //! Requests that a node rejects or redirects, and errors that only look like that.
 
-use crate::rig::{CLOSE, Client, Rig};
+use crate::rig::{CLOSE, Client, EMPTY_LINE, Rig};
 use sim::local_client::request;
 
 const LOADING: &str = "-LOADING Redis is loading the dataset in memory";
@@ -143,6 +143,15 @@ fn a_request_to_a_node_that_is_then_replaced_does_not_wait_for_a_second() {
     rig.owner(2);
     assert_eq!(rig.after(200, &client), "");
     assert!(rig.after(400, &client).contains("may have been executed"));
+}
+
+#[test]
+fn a_connection_is_tested_every_second_while_its_node_is_silent() {
+    let (mut rig, [first, _]) = with_silent_node();
+    assert_eq!(rig.heard(1, EMPTY_LINE), 0);
+    assert_eq!((rig.after(3000, &first), rig.heard(1, EMPTY_LINE)), (String::new(), 3));
+    rig.answers_late(1, "+OK");
+    assert_eq!((rig.after(3000, &first), rig.heard(1, EMPTY_LINE)), ("OK".into(), 3));
 }
 
 #[test]

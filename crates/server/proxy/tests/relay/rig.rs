@@ -17,6 +17,8 @@ const ENTRY: u16 = 6379;
 pub(crate) const CLOSE: &str = "close";
 /// In place of a request: the end of a connection's input.
 pub(crate) const EOF: &str = "eof";
+/// In place of a request: a line without a command.
+pub(crate) const EMPTY_LINE: &str = "empty line";
 
 /// What a server and the test share.
 #[derive(Default)]
@@ -49,6 +51,10 @@ impl Machine for Server {
                     out.queue(conn, format!("{answer}\r\n").as_bytes());
                 }
                 out.close_after_flush(conn);
+            }
+            Event::Received { bytes: b"\r\n", .. } => {
+                out.consumed(2);
+                script.heard.push(EMPTY_LINE.into());
             }
             Event::Received { conn, bytes } => {
                 let (requests, len) = take(bytes).expect("requests");

@@ -169,6 +169,7 @@ impl Relay {
                     backend.refresh_soon(now.mono);
                     if let Some(link) = self.links.get_mut(id) {
                         link.stall();
+                        link.probe_if_silent(now.mono, out);
                     }
                     if silence.wait > REPEAT_AFTER {
                         self.repeat_checks(id, now, out);

@@ -16,6 +16,8 @@ use wire::request::put_count;
 
 /// A reply that announces more than this is not allocated in advance.
 const MAX_ANNOUNCED: usize = u32::MAX as usize;
+/// How often a connection whose reply is overdue is tested.
+const PROBE_INTERVAL: Span = Span::secs(1);
 
 /// The state of a server connection.
 pub(super) enum LinkState {
@@ -62,6 +64,8 @@ pub(crate) struct Link {
     /// A large request that is to be sent after those bytes.
     unsent_words: Option<Words>,
     last_received: Instant,
+    /// When it was last [tested](Link::probe_if_silent).
+    last_probed: Instant,
     /// A reply is overdue. Later requests are held, so that another server can get them.
     is_stalled: bool,
     /// It has delivered a reply, so later replies may take the fast path.
@@ -132,6 +136,7 @@ impl Link {
             unsent: 0,
             unsent_words: None,
             last_received: Instant(0),
+            last_probed: Instant(0),
             is_stalled: false,
             is_proven: false,
             is_half_closing: false,
@@ -262,6 +267,20 @@ impl Link {
             && !self.is_half_closing
         {
             self.log.repeat_acknowledgement(conn, out);
+        }
+    }
+
+    /// Sends an empty line, which servers ignore, for each [`PROBE_INTERVAL`] without a reply. A
+    /// host that has lost power and restarted resets the connection only when it gets a packet.
+    pub(crate) fn probe_if_silent(&mut self, now: Instant, out: &mut Out) {
+        let is_due = |since: Instant| now.since(since.max(self.last_probed)) >= PROBE_INTERVAL;
+        if let LinkState::Ready(conn) | LinkState::Handshake(conn, _) | LinkState::Pinging(conn) =
+            self.state
+            && self.silent_since().is_some_and(is_due)
+            && !self.is_half_closing
+        {
+            self.last_probed = now;
+            out.queue(conn, b"\r\n");
         }
     }
 
