@@ -306,10 +306,24 @@ impl Deployment {
         Ok(())
     }
 
+    /// As in Redis, a target with too few replicas rejects keys with NOREPLICAS. A former primary
+    /// whose replicas have left its shard has none, so its operator has to lift that limit.
+    fn let_lone_targets_import(&mut self) -> Outcome<()> {
+        let needed = self.shape.lossless.as_ref().map_or(0, |spec| spec.min_replicas);
+        for server in 0..self.servers.len() {
+            let is_target = (0..TAGS).any(|tag| is_importing(self, server, slot_of(tag)));
+            if is_target && self.replicas(server).len() < needed {
+                self.expect_ok(server, "CONFIG SET min-replicas-to-write 0")?;
+            }
+        }
+        Ok(())
+    }
+
     /// Finishes all open migrations.
     pub(crate) fn finish_resharding(&mut self) -> Outcome<()> {
         let Some(resharder) = &mut self.resharder else { return Ok(()) };
         resharder.closing = true;
+        self.let_lone_targets_import()?;
         let idle = |d: &Deployment| d.resharder.as_ref().is_none_or(Resharder::is_done);
         let done = |d: &Deployment| idle(d) && left_open(d).is_none();
         self.wait("all moves are finished", BOUND, done)?;
