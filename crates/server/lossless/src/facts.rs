@@ -35,6 +35,8 @@ pub struct Facts<'f> {
     pub is_electable: bool,
     /// Its connected replicas that have a copy ID.
     pub replicas: &'f [ReplicaProgress],
+    /// A replica needs this offset to join the in-sync set, because its snapshot lacks some state.
+    pub join_offset: u64,
     /// `min-replicas-to-write`.
     pub min_replicas: usize,
     /// Replies are waiting for a commit.
@@ -69,6 +71,7 @@ impl<'f> Facts<'f> {
             last_write: offset,
             is_electable: true,
             replicas: &[],
+            join_offset: 0,
             min_replicas: 0,
             has_held_replies: false,
             needs_shard: false,

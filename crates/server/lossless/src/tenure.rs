@@ -427,7 +427,7 @@ impl Tenure {
             self.joining = self.replicas.iter().find(may_join).map(|(copy, _)| *copy);
         }
         let replica = find(facts, self.joining?).filter(|replica| !replica.needs_snapshot)?;
-        let needed = self.committed.max(self.base);
+        let needed = self.committed.max(self.base).max(Some(facts.join_offset));
         if self.acknowledged(replica.copy) < needed && Rule::Join.applies() {
             return None;
         }

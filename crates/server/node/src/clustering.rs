@@ -65,6 +65,8 @@ pub(crate) struct ClusterState {
     numbers: u64,
     /// Slot state changes to replicate.
     notes: Vec<slot_notes::SlotNote>,
+    /// The replication offset at which the last list of all open slots ends.
+    open_slots_end: u64,
     commits: Commits,
     /// The commit that covers the last deletion by MIGRATE.
     last_migrated: u64,
@@ -98,6 +100,7 @@ impl ClusterState {
             has_slots: false,
             shard_slots: SlotSet::default(),
             noted_targets: BTreeMap::new(),
+            open_slots_end: 0,
             pending_commands: Vec::new(),
             numbers: 0,
             notes: Vec::new(),

@@ -86,6 +86,11 @@ impl ReplicaLinks {
         std::mem::replace(&mut self.joins_seen, self.replicas.joins()) != self.joins_seen
     }
 
+    /// Whether [`Self::take_joined`] would return true.
+    pub(crate) fn has_joined(&self) -> bool {
+        self.joins_seen != self.replicas.joins()
+    }
+
     /// Marks a replica that sent no claim and may hold writes that this primary has lost.
     pub(crate) fn mark_ahead(&mut self, conn: ConnId) {
         self.replicas.mark_ahead(conn);

@@ -117,9 +117,22 @@ impl ClusterState {
         topology.replicas(topology.me().id).filter(|replica| !replica.fail).count()
     }
 
+    /// The replication offset from which a replica that has come online knows the open slots.
+    pub(crate) fn open_slots_offset(&self, replica_links: &ReplicaLinks) -> u64 {
+        let has_released = self.topology.iter().any(|topology| !topology.released.is_empty());
+        if self.moving().is_none() && !has_released && self.notes.is_empty() {
+            0
+        } else if replica_links.has_joined() {
+            u64::MAX
+        } else {
+            self.open_slots_end
+        }
+    }
+
     fn put_notes(&mut self, to: &mut ReplicationContext<'_>) {
         if to.replica_links.take_joined() {
             to.put(&self.open_slots());
+            self.open_slots_end = to.stream.end();
         }
         for note in self.notes.iter_mut().filter(|note| note.commit.is_none()) {
             to.put(&note.text);

@@ -187,6 +187,7 @@ impl Scenario {
             ["restore", n] => d.world.write_file(host(n)?, "dump.rdb", &self.backup),
             ["reset", a, b] => d.world.reset(host(a)?, host(b)?),
             ["cut", a, "from", b] => d.world.cut(host(a)?, host(b)?),
+            ["cut", a, "to", b] => d.world.cut_one_way(host(a)?, host(b)?),
             ["cut", ref side @ ..] => {
                 let member = |word: &&str| match word.strip_prefix("client") {
                     Some(client) => Ok(d.clients[number(client, d.clients.len())?]),

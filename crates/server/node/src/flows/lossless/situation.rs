@@ -28,13 +28,13 @@ impl Node {
             self.files.is_loading() || self.primary_link.link().is_some_and(Link::is_syncing);
         // A copy that looks restored after a crash would stop its shard until an operator acts.
         let may_acknowledge = !is_being_replaced && self.recovery.has_saved_record();
-        let aof = &self.config.aof;
+        let (aof, clustering) = (&self.config.aof, self.clustering.as_ref());
         Situation {
             link: link.map(|link| LinkState {
                 is_up: link.is_streaming(),
                 is_invited: self.is_invited(link),
             }),
-            is_clustered: self.clustering.is_some(),
+            is_clustered: clustering.is_some(),
             data: DataOffsets {
                 applied: may_acknowledge.then(|| self.stream.confirmed()),
                 fsynced: self.files.aof().fsynced_offset(),
@@ -43,9 +43,10 @@ impl Node {
             data_term: self.stream.term(),
             end: self.stream.end(),
             last_write: self.last_write_offset(),
+            join_offset: clustering.map_or(0, |state| state.open_slots_offset(&self.replica_links)),
             min_replicas: self.min_replicas(),
             has_held_replies: self.held.is_waiting()
-                || self.clustering.as_ref().is_some_and(ClusterState::awaits_commit),
+                || clustering.is_some_and(ClusterState::awaits_commit),
             needs_shard: self.needs_shard(),
             may_found: self.may_found_shard(now.mono),
             is_paused: self.pause.stops_stream(),
