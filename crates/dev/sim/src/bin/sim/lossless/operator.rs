@@ -77,6 +77,8 @@ impl Operator {
             }
             if report.shard().is_some_and(|id| self.abandoned.contains(id)) {
                 self.send(world, servers, server, &["LOSSLESS", "FORGET"]);
+            } else if self.was_detached_by_mistake(world, servers, server, report) {
+                self.send(world, servers, server, &["CONFIG", "SET", "lossless", "yes"]);
             } else if report.field("lossless_reason").is_some_and(|why| why.contains(NEW_SHARD)) {
                 // No server changes its address in a run, so it is not a member of that shard.
                 self.send(world, servers, server, &["LOSSLESS", "TAKEOVER"]);
@@ -165,6 +167,29 @@ impl Operator {
             members.iter().fold(servers.shards[id].tags, |all, server| all | servers.tags(*server));
         // A shard without the mode can import any slot, and lose it.
         Ok(if verdict == Verdict::WitnessesLost { Tags::MAX } else { held })
+    }
+
+    /// Whether LOSSLESS FORGET reached a replica just after it had joined its primary's new shard.
+    fn was_detached_by_mistake(
+        &self,
+        world: &World,
+        servers: &Servers,
+        server: usize,
+        report: &Report,
+    ) -> bool {
+        let primary = report.primary().and_then(|primary| servers.reports[primary].as_ref());
+        let Some(shard) = primary.and_then(Report::shard) else { return false };
+        let has_forgotten = || {
+            let file = world.file(servers.processes[server].host, &guarantee::state_file(PORT));
+            String::from_utf8_lossy(file.unwrap_or_default())
+                .contains(&format!("forgotten {shard}"))
+        };
+        let has_sent_forget = !self.abandoned.is_empty();
+        has_sent_forget
+            && self.wants_mode
+            && !report.directives.on
+            && !self.abandoned.contains(shard)
+            && has_forgotten()
     }
 
     /// Sends the CONFIG SET that a server lacks. The replicas in a shard follow their primary.
