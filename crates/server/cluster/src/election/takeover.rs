@@ -27,8 +27,10 @@ pub(crate) struct Takeover {
 impl Takeover {
     /// Begins a takeover, unless it needs a new epoch at once. Also returns the primary's epoch.
     pub(crate) fn begin(members: &Members, now: Instant) -> Option<(Takeover, u64)> {
-        // Redis, Valkey and older versions accept a claim only with a higher epoch.
-        let is_accepted = members.others().all(|(_, member)| member.status.supports_handoff);
+        // Redis, Valkey and older versions accept a claim only with a higher epoch. A node that
+        // has been silent since this one started is no reason to hurry: it may own these slots.
+        let is_accepted =
+            members.others().all(|(_, member)| member.status.supports_handoff != Some(false));
         let (_, primary) =
             members.my_primary().filter(|(_, primary)| is_accepted && primary.slots() > 0)?;
         Some((Takeover { since: now, answered: None }, primary.config_epoch()))

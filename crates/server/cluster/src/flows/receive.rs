@@ -219,7 +219,7 @@ impl Cluster {
         member.announced_epoch = header.current_epoch;
         member.boot = header.holdfast.map(|own| own.boot_id);
         member.status.grant_duration = self.config.stated_duration(header);
-        member.status.supports_handoff = header.has_own_flag(own_flag::HANDOFF);
+        member.status.supports_handoff = Some(header.has_own_flag(own_flag::HANDOFF));
         member.status.lacks_atomic_migration = !header.has_own_flag(own_flag::ATOMIC_MIGRATION);
         member.status.lacks_witness_failover = !header.has_own_flag(own_flag::WITNESS_FAILOVER);
         member.status.is_lossless = header.has_own_flag(own_flag::LOSSLESS);

@@ -259,7 +259,8 @@ impl Cluster {
     }
 
     fn send_handoff(&mut self, to: MemberKey, step: Handoff, slots: SlotSet, out: &mut Out) {
-        let receiver = self.members.get(to).filter(|member| member.status.supports_handoff);
+        let receiver =
+            self.members.get(to).filter(|member| member.status.supports_handoff == Some(true));
         if let Some(conn) = receiver.and_then(Member::conn) {
             let config_epoch = self.members.me().config_epoch();
             self.send(conn, &self.packet(Body::Handoff { step, config_epoch, slots }), out);

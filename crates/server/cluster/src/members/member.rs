@@ -95,7 +95,8 @@ pub(crate) struct Status {
     pub(crate) has_conceded: bool,
     /// How long its grants last.
     pub(crate) grant_duration: Span,
-    pub(crate) supports_handoff: bool,
+    /// `None` until it has sent this process a packet.
+    pub(crate) supports_handoff: Option<bool>,
     pub(crate) lacks_atomic_migration: bool,
     pub(crate) lacks_witness_failover: bool,
     /// It is this node, and witnesses have elected it.

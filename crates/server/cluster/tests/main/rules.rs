@@ -333,14 +333,22 @@ fn assert_migrated(rig: &mut Rig) {
 }
 
 fn a_takeover_has_missed_a_migration() {
-    let mut rig = Rig::running(1);
-    rig.cut(&[3]);
-    move_slot(&mut rig, 7, 0, 1);
-    // Each attempt raises its epoch.
-    assert_eq!(rig.say(3, "FAILOVER FORCE"), "+OK");
-    rig.run(Span::secs(3));
-    assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), "+OK");
-    assert_migrated(&mut rig);
+    // After a restart, the replica does not know which nodes run Holdfast.
+    for restarts in [false, true] {
+        let mut rig = Rig::running(1);
+        rig.cut(&[3]);
+        move_slot(&mut rig, 7, 0, 1);
+        // Each attempt raises its epoch.
+        assert_eq!(rig.say(3, "FAILOVER FORCE"), "+OK");
+        rig.run(Span::secs(3));
+        if restarts {
+            rig.kill(3);
+            rig.restart(3);
+            rig.run(SECOND);
+        }
+        assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), "+OK");
+        assert_migrated(&mut rig);
+    }
 }
 
 /// Server 1 has the highest epoch, and keeps it when an operator gives it a slot of a shard that is
