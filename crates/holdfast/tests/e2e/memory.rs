@@ -45,6 +45,9 @@ fn press(client: &mut Client, mut midway: impl FnMut()) {
         before = evicted;
         if round == 3 {
             midway();
+        } else if round == 4 {
+            // The LRU clock counts seconds, and could otherwise give all keys the same age.
+            wait_until("the keys have aged", || client.line("OBJECT IDLETIME key:99999") != ":0");
         }
     }
 }
