@@ -2,7 +2,7 @@
 
 use crate::support::admin::Nodes;
 use crate::support::backup::location;
-use testkit::{Program, TestDir};
+use testkit::{Program, TestDir, wait_until};
 
 #[test]
 fn del_node_keeps_a_replica_whose_primary_is_down() {
@@ -23,6 +23,27 @@ fn del_node_keeps_a_replica_whose_primary_is_down() {
     nodes.expect(1, &remove, "may have the only copy");
     assert_eq!(nodes.keys(&[3]), 1);
     nodes.expect(0, &format!("{remove} --replace"), "RESET");
+}
+
+#[test]
+fn del_node_waits_for_a_replica_that_begins_to_load_a_snapshot() {
+    let nodes = Nodes::cluster(Program::Holdfast, 4);
+    nodes.fill(9000);
+    nodes.query(0, "CONFIG SET repl-diskless-sync-delay 1000");
+    let add = format!("add-node {} {} --master-id {}", nodes.at(3), nodes.at(1), nodes.id(0));
+    nodes.expect(0, &add, "[OK]");
+    let mut replica = nodes.nodes[3].client();
+    replica.ok("CONFIG SET key-load-delay 3000");
+    replica.ok("CONFIG RESETSTAT");
+    let remove = format!("del-node {} {}", nodes.at(3), nodes.id(3));
+
+    // The command reads the replica's CLUSTER NODES first, and then waits for the paused node.
+    assert_eq!(nodes.query(1, "CLIENT PAUSE 2000"), "+OK");
+    std::thread::scope(|scope| {
+        scope.spawn(|| nodes.expect(0, &remove, "RESET"));
+        wait_until("it has been read", || replica.line("INFO commandstats").contains("|nodes"));
+        assert_eq!(nodes.query(0, "CONFIG SET repl-diskless-sync-delay 0"), "+OK");
+    });
 }
 
 #[test]

@@ -7,8 +7,13 @@ use super::Context;
 use super::session::Session;
 use crate::cluster::error::{Error, Result};
 use client::info::Info;
+use client::wait_until;
 use planner::{Node, Topology};
+use std::time::Duration;
 use transfer::discard::{Proof, Version};
+
+/// How long the command waits for a replica that has begun to load its data.
+const LOADING_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A proof for each replica that loses its keys when the node with this ID is removed.
 pub(super) fn prove_removable(
@@ -38,7 +43,7 @@ fn nothing_is_lost(
     primary: Option<&Node>,
 ) -> Result<Option<Proof>> {
     // The replica is read first, so that it cannot be ahead of the primary's reading.
-    let Some(own) = session.optional_info(&replica.address(), "default")? else {
+    let Some(own) = info_after_loading(session, replica)? else {
         // Without INFO, the only evidence is that the primary of this copy answers.
         return Ok(Proof::identical(&replica.primary.as_ref(), &primary.map(|node| &node.id)));
     };
@@ -50,6 +55,17 @@ fn nothing_is_lost(
     let info = Info(session.query_text(&primary.address(), &["INFO", "replication"])?);
     let mut copies = current_history(&info).into_iter().chain(Version::before_promotion(&info));
     Ok(copies.find_map(|copy| Proof::copied(&data, &copy)))
+}
+
+/// A primary that has just given away its last slot becomes a replica, and loads a snapshot. Until
+/// that has ended, its INFO shows the new keys with the old replication ID.
+fn info_after_loading(session: &mut Session, replica: &Node) -> Result<Option<Info>> {
+    let mut reply = Ok(None);
+    wait_until(LOADING_TIMEOUT, || {
+        reply = session.optional_info(&replica.address(), "default");
+        !matches!(&reply, Ok(Some(info)) if info.field("loading") == Some("1"))
+    });
+    reply
 }
 
 fn current_history(info: &Info) -> Option<Version<&str, u64>> {
