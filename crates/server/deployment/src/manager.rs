@@ -193,7 +193,7 @@ impl Manager {
         if sender.run == own.run || !own.shares_deployment(sender) || own.is_superseded {
             return false;
         }
-        self.pollers.record(&sender.node, now);
+        self.pollers.record(&sender.node, &sender.run, now);
         if announcement.ready == own.run {
             self.is_confirmed = true;
         }

@@ -186,6 +186,7 @@ report! {
     /// It polls a member whose release has no settings.
     has_older_peers: bool,
     /// The node IDs of the servers that have lately polled it, except those in its CLUSTER NODES.
+    /// Processes that share a node ID are listed by their run IDs.
     pollers: Vec<String>,
     /// The number of nodes in its CLUSTER NODES.
     known_nodes: u16,

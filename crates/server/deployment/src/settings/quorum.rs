@@ -68,7 +68,10 @@ impl<'q> Quorum<'q> {
         let answers =
             |witness: &WitnessRef| self.members().any(|member| member.witness == Some(witness.id));
         let mut pollers = self.members().flat_map(|member| &member.pollers);
-        let has_unlisted = pollers.any(|node| !self.answering.contains_key(node.as_str()));
+        let has_unlisted = pollers.any(|id| {
+            !self.answering.contains_key(id.as_str())
+                && self.members().all(|member| member.run != *id)
+        });
         let knows_more = |member: &Report| usize::from(member.known_nodes) > self.answering.len();
         has_unlisted
             || self.members().any(|member| member.has_silent_replica || knows_more(member))

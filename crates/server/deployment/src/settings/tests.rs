@@ -184,7 +184,8 @@ fn a_majority_of_spares_verifies_its_users_only_if_none_can_be_a_witness() {
 fn a_running_server_that_is_no_longer_a_peer_counts_as_silent() {
     let servers = Servers::default();
     let mut reports = [0, 1, 2].map(|number| servers.report(number));
-    for (poller, is_silent) in [("2", false), ("3", true)] {
+    reports[2].run = "run".into();
+    for (poller, is_silent) in [("2", false), ("run", false), ("3", true)] {
         reports[1].pollers = vec![poller.into()];
         assert_eq!(servers.quorum(&reports).has_silent_member(), is_silent);
     }

@@ -97,7 +97,7 @@ impl Node {
 
     /// See [`Report::pollers`].
     fn unknown_pollers(&self, now: Instant) -> Vec<String> {
-        let pollers = self.manager.pollers.recent(now);
+        let pollers = self.manager.pollers.recent(now).into_iter();
         let mut unknown: BTreeSet<NodeId> =
             pollers.filter_map(|node| NodeId::parse(node.as_bytes())).collect();
         let topology = self.clustering.as_ref().and_then(ClusterState::topology);
