@@ -15,6 +15,8 @@ use sim::World;
 const TICK: Span = Span::millis(50);
 /// How long a deployment may take to reach a state. It waits for up to 40 s for a flapping server.
 pub(super) const LIMIT: Span = Span::secs(150);
+/// How long the manager may postpone a step for a server that has gone very often.
+const MAX_POSTPONEMENT: Span = Span::secs(320);
 /// How long a pod takes to start at an address that one of another deployment has given up.
 const POD_START: Span = Span::millis(1500);
 
@@ -84,7 +86,12 @@ impl Site {
             match check(self) {
                 Ok(()) => return Ok(waited),
                 Err(why) if waited > LIMIT => {
-                    return Err(format!("{why} ({})", describe(&self.sets[0], &self.world)));
+                    let state = describe(&self.sets[0], &self.world);
+                    let is_postponed = state.contains("Waiting until the membership is stable");
+                    if !is_postponed || waited > MAX_POSTPONEMENT {
+                        return Err(format!("{why} ({state})"));
+                    }
+                    self.run(Span::secs(10))?;
                 }
                 Err(_) => self.run(Span(2 * TICK.0))?,
             }
