@@ -234,7 +234,8 @@ fn a_recovered_server_names_its_former_id_while_it_cannot_save_another_change() 
     set.replace(&others);
     expect(port, "INFO", "unsaved_state_files:lossless");
     for line in ["INFO deployment", "DEPLOYMENT REPORT"] {
-        let reply = query(port, line).unwrap();
+        // A primary that cannot save is soon replaced, and then disconnects its clients.
+        let reply = retry("a reply", TIMEOUT, || query(port, line));
         assert!(reply.contains(&format!("former_ids:{former}")), "{reply}");
     }
 }
