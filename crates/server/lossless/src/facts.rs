@@ -35,7 +35,8 @@ pub struct Facts<'f> {
     pub is_electable: bool,
     /// Its connected replicas that have a copy ID.
     pub replicas: &'f [ReplicaProgress],
-    /// A replica needs this offset to join the in-sync set, because its snapshot lacks some state.
+    /// A replica needs this offset to join the in-sync set, because it may not have stored the
+    /// open slots of its snapshot.
     pub join_offset: u64,
     /// `min-replicas-to-write`.
     pub min_replicas: usize,

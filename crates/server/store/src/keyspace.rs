@@ -78,6 +78,8 @@ pub struct Keyspace {
 pub struct MigrationState {
     /// The shard's ownership markers, which snapshots store in the AUX field [`MARKERS_FIELD`].
     pub markers: String,
+    /// The AUX field [`OPEN_SLOTS_FIELD`] of the last snapshot that was loaded.
+    pub loaded_open_slots: Option<String>,
     /// How often a database has been emptied or replaced, which invalidates a copy in progress.
     pub flushes: u64,
     /// The hidden slots that DBSIZE, KEYS and SCAN still include, because the shard that they have
@@ -87,6 +89,8 @@ pub struct MigrationState {
 
 /// The name of the RDB AUX field with [`MigrationState::markers`].
 pub const MARKERS_FIELD: &str = "slot-markers";
+/// The AUX field in which a primary lists its key-by-key slot migrations.
+pub const OPEN_SLOTS_FIELD: &str = "open-slots";
 /// The AUX field of an RDB file that holds one cached script.
 pub const SCRIPT_FIELD: &str = "cached-script";
 
@@ -454,6 +458,7 @@ impl Keyspace {
         assert!(self.hasher == sibling.hasher, "the hasher has changed during a load");
         (self.functions, self.loaded_scripts) = (sibling.functions, sibling.loaded_scripts);
         self.migration.markers = sibling.migration.markers;
+        self.migration.loaded_open_slots = sibling.migration.loaded_open_slots;
         for (db, database) in sibling.databases.into_iter().enumerate() {
             self.clear(db as u32);
             self.databases[db] = database;

@@ -2,6 +2,7 @@
 //! the argument of a PING, which Redis and Valkey replicas ignore.
 //!
 //! A replica that comes online is sent all open slots, because it may have missed earlier notes.
+//! A snapshot has the same list, because its reader may be elected before it receives any note.
 
 use super::ClusterState;
 use crate::primary::ReplicaLinks;
@@ -117,10 +118,15 @@ impl ClusterState {
         topology.replicas(topology.me().id).filter(|replica| !replica.fail).count()
     }
 
+    /// Whether [`Self::open_slots`] lists any slot.
+    pub(crate) fn has_open_slots(&self) -> bool {
+        let has_released = self.topology.iter().any(|topology| !topology.released.is_empty());
+        self.moving().is_some() || has_released || !self.notes.is_empty()
+    }
+
     /// The replication offset from which a replica that has come online knows the open slots.
     pub(crate) fn open_slots_offset(&self, replica_links: &ReplicaLinks) -> u64 {
-        let has_released = self.topology.iter().any(|topology| !topology.released.is_empty());
-        if self.moving().is_none() && !has_released && self.notes.is_empty() {
+        if !self.has_open_slots() {
             0
         } else if replica_links.has_joined() {
             u64::MAX
@@ -160,7 +166,7 @@ impl ClusterState {
     }
 
     /// Returns one note that lists all released, migrating and importing slots.
-    fn open_slots(&self) -> String {
+    pub(crate) fn open_slots(&self) -> String {
         let mut text = String::from("none");
         let released = self.topology.iter().flat_map(|topology| &topology.released);
         text.extend(released.map(|(slot, id)| format!(",{slot} node {id}")));
@@ -189,7 +195,8 @@ impl ClusterState {
         }
     }
 
-    fn apply_note(&mut self, text: String, out: &mut Out) {
+    /// Passes notes of the primary to the control plane.
+    pub(crate) fn apply_note(&mut self, text: String, out: &mut Out) {
         for note in Note::parse_list(&text) {
             match note {
                 Note::Slot(slot, SlotState::Migrating(to)) => {

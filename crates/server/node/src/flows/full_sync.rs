@@ -267,6 +267,11 @@ impl Node {
     /// Completes a full sync by adopting the primary's replication ID and offset.
     pub(super) fn finish_full_sync(&mut self, settled: SyncedReplInfo, now: Now, out: &mut Out) {
         let SyncedReplInfo { offer, origin } = settled;
+        // The control plane needs these before the offset with which it may stand for election.
+        let open_slots = self.data.keyspace.migration.loaded_open_slots.take();
+        if let Some((clustering, list)) = self.clustering.as_mut().zip(open_slots) {
+            clustering.apply_note(list, out);
+        }
         // If the primary is itself a replica, its stream continues without a new SELECT.
         let limit = self.config.repl_backlog_size;
         self.stream.adopt(offer.id, offer.offset, origin.db(), limit);
@@ -362,7 +367,7 @@ impl Node {
             ("ctime", now.wall.secs().to_string()),
         ];
         aux.extend(SavedReplInfo::fields(&self.stream, self.role.is_replicating()));
-        aux.extend(self.markers_field());
+        aux.extend(self.migration_fields());
         aux.extend(self.script_fields());
         aux.push(("aof-base", "0".to_string()));
         aux

@@ -6,7 +6,7 @@ use crate::persistence::{RecentStream, SavedReplInfo};
 use crate::recovery::DataFile;
 use crate::snapshot::{Outcome, PressureLimits, Saved, SnapshotFormat};
 use machine::{AnyMessage, FileError, FileOutput, Level, Now, Out, Span, Ticket};
-use store::keyspace::MARKERS_FIELD;
+use store::keyspace::{MARKERS_FIELD, OPEN_SLOTS_FIELD};
 use store::rdb::Format;
 use store::value::Extensions;
 
@@ -92,7 +92,7 @@ impl Node {
             ("used-mem", self.metrics.memory_allocated.to_string()),
         ];
         aux.extend(origin);
-        aux.extend(self.markers_field());
+        aux.extend(self.migration_fields());
         aux.extend(self.script_fields());
         aux.push(("aof-base", u8::from(base).to_string()));
         let format = Format { extensions, vendor: self.config.memory.thresholds.rdb.vendor };
@@ -104,10 +104,13 @@ impl Node {
         )
     }
 
-    /// The AUX field with the shard's slot markers, if it has any.
-    pub(super) fn markers_field(&self) -> Option<(&'static str, String)> {
+    /// The AUX fields with the shard's slot markers and a primary's open slots, if there are any.
+    pub(super) fn migration_fields(&self) -> impl Iterator<Item = (&'static str, String)> {
         let markers = &self.data.keyspace.migration.markers;
-        (!markers.is_empty()).then(|| (MARKERS_FIELD, markers.clone()))
+        let markers = (!markers.is_empty()).then(|| (MARKERS_FIELD, markers.clone()));
+        let clustering = self.clustering.as_ref().filter(|_| !self.role.is_replicating());
+        let open = clustering.filter(|state| state.has_open_slots());
+        markers.into_iter().chain(open.map(|state| (OPEN_SLOTS_FIELD, state.open_slots())))
     }
 
     /// Returns the format of a new AOF base.

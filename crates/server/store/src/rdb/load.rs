@@ -3,7 +3,7 @@
 use super::batch::{Batch, KeyRead, Read};
 use super::reader::Item;
 use crate::access::AccessClock;
-use crate::keyspace::{DbSlot, Keyspace, MARKERS_FIELD, SCRIPT_FIELD};
+use crate::keyspace::{DbSlot, Keyspace, MARKERS_FIELD, OPEN_SLOTS_FIELD, SCRIPT_FIELD};
 use crate::peer_import;
 use crate::table::Hash;
 use std::fmt;
@@ -150,11 +150,16 @@ impl Loader {
             Item::Header { .. } => {
                 keyspace.functions.clear();
                 keyspace.migration.markers.clear();
+                keyspace.migration.loaded_open_slots = None;
                 keyspace.loaded_scripts.clear();
                 Ok(())
             }
             Item::Aux { key, value } if key == SCRIPT_FIELD.as_bytes() => {
                 keyspace.loaded_scripts.push(value.clone());
+                Ok(())
+            }
+            Item::Aux { key, value } if key == OPEN_SLOTS_FIELD.as_bytes() => {
+                keyspace.migration.loaded_open_slots = Some(String::from_utf8_lossy(value).into());
                 Ok(())
             }
             Item::Aux { .. } | Item::SlotImport { .. } if self.options.slotted => {

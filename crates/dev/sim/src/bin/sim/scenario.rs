@@ -278,6 +278,12 @@ fn holds(d: &Deployment, condition: &str) -> Outcome<bool> {
         [n, "writes", "nothing"] => !writes(server(n)?),
         [n, "has", file] => d.world.file(d.servers[server(n)?].host, file).is_some(),
         [n, "logged", ref text @ ..] => has_logged(d, server(n)?, 0, &text.join(" ")),
+        [n, side @ ("migrates" | "imports"), slot] => {
+            let (view, slot) = (d.view(server(n)?), slot.parse().map_err(|_| "a slot")?);
+            let open = view.topology.as_ref().and_then(|topology| topology.moving.as_ref());
+            let peers = open.map(|open| if side == "migrates" { &open.to } else { &open.from });
+            peers.is_some_and(|peers| peers.contains_key(&slot))
+        }
         ["epoch", epoch] => {
             let epoch: u64 = epoch.parse().map_err(|_| "epoch NUMBER")?;
             let current = |n| d.view(n).topology.as_ref().map(|topology| topology.current_epoch);

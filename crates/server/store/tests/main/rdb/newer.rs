@@ -62,6 +62,18 @@ fn a_slot_import_record_becomes_a_marker() {
     assert_eq!(error.kind, ErrorKind::UnsupportedKeyMetadata);
 }
 
+/// As written since 0.4.0.
+#[test]
+fn the_open_slots_of_a_snapshot_are_kept_until_the_next_one_is_loaded() {
+    let field = b"\xfa\x0aopen-slots\x39none,7 migrating 39b93447aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
+    let options = LoadOptions { slotted: true, ..Default::default() };
+    let (mut keyspace, _) = load(&file(10, field), &[1], options);
+    let expected = format!("none,7 migrating 39b93447{}", "a".repeat(32));
+    assert_eq!(keyspace.migration.loaded_open_slots, Some(expected));
+    keyspace.adopt(load(&file(10, b""), &[1], options).0);
+    assert_eq!(keyspace.migration.loaded_open_slots, None);
+}
+
 #[test]
 fn function_libraries_are_written_back() {
     let library = b"#!lua name=shop\nredis.register_function('f', function() return 1 end)";
