@@ -55,6 +55,8 @@ pub(crate) struct Silence {
 /// The result of checking a connection's oldest request.
 pub(crate) enum Verdict {
     Fine,
+    /// The request is a blocking command, which may wait for any time.
+    Blocked,
     Stalled,
     TimedOut,
 }
@@ -307,7 +309,7 @@ impl Backend {
             }
         }
         match self {
-            _ if blocks => Verdict::Fine,
+            _ if blocks => Verdict::Blocked,
             Backend::Pool(state) if state.pool.timeout.is_some_and(|timeout| wait > timeout) => {
                 Verdict::TimedOut
             }

@@ -56,8 +56,6 @@ pub(crate) struct Links {
     /// Connections with requests to send at the end of the event-loop iteration.
     unsent: Vec<LinkId>,
     count: u64,
-    /// The nodes for the next [`Links::probe_blocked`].
-    unprobed: BTreeSet<u32>,
     /// The totals of the connections that have been removed, by server.
     closed: BTreeMap<u32, ServerStats>,
     /// Whether new connections use TLS.
@@ -464,20 +462,10 @@ impl Links {
         self.closed.entry(server).or_default().server_err += 1;
     }
 
-    /// Tests the blocked connections to each node that has lately lost an established connection.
-    /// If its host has restarted, only a packet to that host reveals that they have ended.
-    pub(crate) fn probe_blocked(&mut self, out: &mut Out) {
-        let servers = std::mem::take(&mut self.unprobed);
-        for (_, link) in self.iter().filter(|(_, link)| servers.contains(&link.server)) {
-            link.probe_if_blocked(out);
-        }
-    }
-
     /// Makes the next connections to a cluster node wait for an answer before they send requests.
     /// Closes the idle ones: if its host has restarted, each of them would fail a further attempt.
     pub(crate) fn suspect(&mut self, server: u32, out: &mut Out) {
         self.suspect.insert(server);
-        self.unprobed.insert(server);
         let idle = self.idle.extract_if(.., |(own, _), _| *own == server).flat_map(|(_, ids)| ids);
         let idle = Vec::from_iter(idle);
         self.close(idle, out);

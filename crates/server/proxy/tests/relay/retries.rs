@@ -155,6 +155,18 @@ fn a_connection_is_tested_every_second_while_its_node_is_silent() {
 }
 
 #[test]
+fn a_blocked_connection_is_tested_every_five_seconds() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.answers(1, "BLPOP", "");
+    assert_eq!(rig.ask(&client, "BLPOP a 0"), "");
+    assert_eq!((rig.after(4000, &client), rig.heard(1, EMPTY_LINE)), (String::new(), 0));
+    assert_eq!((rig.after(12_000, &client), rig.heard(1, EMPTY_LINE)), (String::new(), 3));
+    rig.answers_late(1, "+OK");
+    assert_eq!((rig.after(12_000, &client), rig.heard(1, EMPTY_LINE)), ("OK".into(), 3));
+}
+
+#[test]
 fn a_held_write_is_sent_when_its_node_answers_again() {
     let (mut rig, [first, second]) = with_silent_node();
     rig.answers_late(1, "+OK");

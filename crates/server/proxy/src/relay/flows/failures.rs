@@ -18,6 +18,11 @@ const CLOSED_REPEATEDLY: &[u8] =
 const REPEAT_AFTER: Span = Span::millis(500);
 /// The last node that is asked may take its time, so that a slow network cannot prevent an answer.
 const MAX_REPEATS: usize = 3;
+/// How often a connection whose reply is overdue is tested.
+const PROBE_INTERVAL: Span = Span::secs(1);
+/// The same during a blocking command. There may be thousands of those, and each probe stays in the
+/// server's query buffer until the command ends.
+const BLOCKED_PROBE_INTERVAL: Span = Span::secs(5);
 /// A subscriber's node gets a PING after this long without data, and has as long to answer it.
 const SUBSCRIBER_TIMEOUT: Span = Span::secs(5);
 /// The same for a node that is no longer a primary.
@@ -155,7 +160,6 @@ impl Relay {
         }
         self.check_subscribers(now, out);
         self.close_outdated_links(out);
-        self.links.probe_blocked(out);
         let waiting = self.links.iter().filter_map(|(id, link)| {
             let wait = now.mono.since(link.silent_since()?);
             let &PendingRequest { blocks, prefers_replica, .. } = link.pending().front()?;
@@ -165,11 +169,16 @@ impl Relay {
             let backend = &mut self.backends[self.links.front(silence.server)];
             match backend.judge(silence, now.mono) {
                 Verdict::Fine => {}
+                Verdict::Blocked => {
+                    if let Some(link) = self.links.get_mut(id) {
+                        link.probe_if_silent(BLOCKED_PROBE_INTERVAL, now.mono, out);
+                    }
+                }
                 Verdict::Stalled => {
                     backend.refresh_soon(now.mono);
                     if let Some(link) = self.links.get_mut(id) {
                         link.stall();
-                        link.probe_if_silent(now.mono, out);
+                        link.probe_if_silent(PROBE_INTERVAL, now.mono, out);
                     }
                     if silence.wait > REPEAT_AFTER {
                         self.repeat_checks(id, now, out);

@@ -16,8 +16,6 @@ use wire::request::put_count;
 
 /// A reply that announces more than this is not allocated in advance.
 const MAX_ANNOUNCED: usize = u32::MAX as usize;
-/// How often a connection whose reply is overdue is tested.
-const PROBE_INTERVAL: Span = Span::secs(1);
 
 /// The state of a server connection.
 pub(super) enum LinkState {
@@ -260,20 +258,10 @@ impl Link {
         }
     }
 
-    /// Sends a notice that changes nothing, if a request blocks and the node accepts notices.
-    pub(super) fn probe_if_blocked(&self, out: &mut Out) {
-        if let LinkState::Ready(conn) = self.state
-            && self.pending.front().is_some_and(|request| request.blocks)
-            && !self.is_half_closing
-        {
-            self.log.repeat_acknowledgement(conn, out);
-        }
-    }
-
-    /// Sends an empty line, which servers ignore, for each [`PROBE_INTERVAL`] without a reply. A
-    /// host that has lost power and restarted resets the connection only when it gets a packet.
-    pub(crate) fn probe_if_silent(&mut self, now: Instant, out: &mut Out) {
-        let is_due = |since: Instant| now.since(since.max(self.last_probed)) >= PROBE_INTERVAL;
+    /// Sends an empty line, which servers ignore, for each `interval` without a reply. A host that
+    /// has lost power and restarted resets the connection only when it gets a packet.
+    pub(crate) fn probe_if_silent(&mut self, interval: Span, now: Instant, out: &mut Out) {
+        let is_due = |since: Instant| now.since(since.max(self.last_probed)) >= interval;
         if let LinkState::Ready(conn) | LinkState::Handshake(conn, _) | LinkState::Pinging(conn) =
             self.state
             && self.silent_since().is_some_and(is_due)

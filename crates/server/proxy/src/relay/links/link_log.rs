@@ -75,15 +75,6 @@ impl LinkLog {
         !self.is_opening()
     }
 
-    /// Sends the last acknowledgement again, if there is a log.
-    pub(super) fn repeat_acknowledgement(&self, conn: ConnId, out: &mut Out) {
-        if let State::Open(log) = &self.state {
-            let mut notice = Vec::new();
-            Notice::Received(log.acknowledged).encode(&mut notice);
-            out.queue(conn, &notice);
-        }
-    }
-
     #[inline]
     pub(super) fn is_opening(&self) -> bool {
         matches!(self.state, State::Opening)
