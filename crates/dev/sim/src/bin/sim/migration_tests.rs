@@ -151,10 +151,11 @@ fn a_replica_that_has_missed_a_migration_takes_over_the_migrated_slot() {
     }
 }
 
-#[test]
-fn a_takeover_that_leaves_slots_behind_gives_two_shard_ids() {
+/// Server 4 takes the slot over from its primary, which keeps the next slot.
+fn split_shard(before: impl FnOnce(&mut Deployment)) -> Deployment {
     let mut d = formed("deployment seed=1");
     migrate_slot(&mut d, SLOT);
+    before(&mut d);
     d.run(Span::millis(500)).expect("the invariants hold");
     d.partition(&[d.servers[4].host]);
     migrate_slot(&mut d, SLOT + 1);
@@ -163,6 +164,23 @@ fn a_takeover_that_leaves_slots_behind_gives_two_shard_ids() {
     d.world.heal_all();
     d.run(Span::secs(5)).expect("the invariants hold");
     assert_eq!([d.writer(SLOT), d.writer(SLOT + 1)], [Some(4), Some(1)]);
+    d
+}
+
+#[test]
+fn after_a_split_a_slot_is_migrating_only_at_its_owner() {
+    let mut d = split_shard(|d| {
+        let (source, target) = (id(d, 1), id(d, 2));
+        d.expect_ok(2, &format!("CLUSTER SETSLOT {SLOT} IMPORTING {source}")).expect("it opens");
+        d.expect_ok(1, &format!("CLUSTER SETSLOT {SLOT} MIGRATING {target}")).expect("it opens");
+    });
+    let lists = [1, 4].map(|server| reply(&mut d, server, "CLUSTER NODES").expect("it replies"));
+    assert_eq!(lists.map(|nodes| nodes.contains(&format!("[{SLOT}->-"))), [false, true]);
+}
+
+#[test]
+fn a_takeover_that_leaves_slots_behind_gives_two_shard_ids() {
+    let mut d = split_shard(|_| {});
     let [old, new] = [1, 4].map(|server| reply(&mut d, server, "CLUSTER MYSHARDID"));
     assert_ne!(old, new);
     let nodes = reply(&mut d, 4, "CLUSTER NODES").expect("it replies");
