@@ -82,6 +82,8 @@ pub(crate) fn connecting(to: &SocketAddr, from: Option<IpAddr>) -> Result<OwnedF
     }
     match connect(&fd, to) {
         Ok(()) | Err(Errno::INPROGRESS) => Ok(fd),
+        // Linux reports a blackhole route in this way.
+        Err(Errno::INVAL) => Err(Errno::HOSTUNREACH),
         Err(e) => Err(e),
     }
 }
