@@ -28,22 +28,25 @@ pub(super) fn prove_removable(
     let mut proofs = Vec::new();
     for replica in topology.nodes().filter(is_emptied) {
         let primary = replica.primary.as_deref().and_then(|id| topology.find(id));
-        proofs.push(match nothing_is_lost(&mut cx.session, replica, primary)? {
+        // The replica is read first, so that it cannot be ahead of the primary's reading.
+        let own = info_after_loading(&mut cx.session, replica)?;
+        let is_loading = own.as_ref().is_some_and(is_loading);
+        proofs.push(match nothing_is_lost(&mut cx.session, replica, own, primary)? {
             Some(proof) => proof,
-            None => confirmation(replica, cx.options.transfer.replace)?,
+            None => confirmation(replica, is_loading, cx.options.transfer.replace)?,
         });
     }
     Ok(proofs)
 }
 
-/// `primary` is `None` if it does not answer.
+/// `own` is the replica's INFO. `primary` is `None` if it does not answer.
 fn nothing_is_lost(
     session: &mut Session,
     replica: &Node,
+    own: Option<Info>,
     primary: Option<&Node>,
 ) -> Result<Option<Proof>> {
-    // The replica is read first, so that it cannot be ahead of the primary's reading.
-    let Some(own) = info_after_loading(session, replica)? else {
+    let Some(own) = own else {
         // Without INFO, the only evidence is that the primary of this copy answers.
         return Ok(Proof::identical(&replica.primary.as_ref(), &primary.map(|node| &node.id)));
     };
@@ -63,9 +66,13 @@ fn info_after_loading(session: &mut Session, replica: &Node) -> Result<Option<In
     let mut reply = Ok(None);
     wait_until(LOADING_TIMEOUT, || {
         reply = session.optional_info(&replica.address(), "default");
-        !matches!(&reply, Ok(Some(info)) if info.field("loading") == Some("1"))
+        !matches!(&reply, Ok(Some(info)) if is_loading(info))
     });
     reply
+}
+
+fn is_loading(info: &Info) -> bool {
+    info.field("loading") == Some("1")
 }
 
 fn current_history(info: &Info) -> Option<Version<&str, u64>> {
@@ -73,13 +80,19 @@ fn current_history(info: &Info) -> Option<Version<&str, u64>> {
     Some(Version { history: info.field("master_replid")?, position })
 }
 
-fn confirmation(replica: &Node, is_confirmed: bool) -> Result<Proof> {
+fn confirmation(replica: &Node, is_loading: bool, is_confirmed: bool) -> Result<Proof> {
+    let (reason, remedy) = if is_loading {
+        ("it is still loading them", "Run the command again when the replica has loaded its data")
+    } else {
+        (
+            "its primary does not answer or lacks them",
+            "Restore the primary, or promote a replica with CLUSTER FAILOVER FORCE",
+        )
+    };
     let data = format!(
-        "[ERR] Replica {replica} would be emptied, but may have the only copy of its keys: its \
-         primary does not answer or lacks them"
+        "[ERR] Replica {replica} would be emptied, but may have the only copy of its keys: {reason}"
     );
-    let next_step = "Restore the primary, or promote a replica with CLUSTER FAILOVER FORCE. To \
-                     delete the keys, add --cluster-replace.";
+    let next_step = format!("{remedy}. To delete the keys, add --cluster-replace.");
     Proof::confirmed(is_confirmed, data, next_step)
         .map_err(|unproven| Error::Finding(unproven.to_string()))
 }
