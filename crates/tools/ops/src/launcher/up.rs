@@ -84,9 +84,9 @@ pub struct Options {
     /// Port of the read-only dashboard, instead of a free port
     #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
     dashboard_port: u16,
-    /// Directives for every server: --directive value ... With --requirepass, or a password in the
-    /// connection options, the servers require that password. With --tls they use only TLS, and a
-    /// CA, a certificate and a password are generated in --dir unless options give them
+    /// Directives for every server: --directive value ... With --requirepass, -a or --askpass, the
+    /// servers require that password; REDISCLI_AUTH does not set it. With --tls they use only TLS,
+    /// and a CA, a certificate and a password are generated in --dir unless options give them
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     directives: Vec<String>,
     #[command(flatten)]
