@@ -62,7 +62,7 @@ fn a_slot_import_record_becomes_a_marker() {
     assert_eq!(error.kind, ErrorKind::UnsupportedKeyMetadata);
 }
 
-/// As written since 0.4.0.
+/// Written since `1601ee87`.
 #[test]
 fn the_open_slots_of_a_snapshot_are_kept_until_the_next_one_is_loaded() {
     let field = b"\xfa\x0aopen-slots\x39none,7 migrating 39b93447aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
