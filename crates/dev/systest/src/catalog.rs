@@ -83,7 +83,7 @@ const LONG_RUNS: &[Row] = &[
     ("interop/twemproxy", 3, twemproxy::run,
         "twemproxy's own tests, on nutcracker and on Holdfast"),
     ("upgrade/rolling", 1, upgrade::run,
-        "each topology goes from each release to this tree and back"),
+        "each topology goes from the last release to this tree and back"),
     ("simulation/new-seeds", 3, new_seeds::run,
         "the property tests and the simulator with new seeds"),
 ];

@@ -5,7 +5,7 @@
 pub type Mode = (&'static str, &'static str, u32, f64);
 
 /// All modes.
-pub const MODES: [Mode; 22] = [
+pub const MODES: [Mode; 21] = [
     ("simulation", "", 500, 0.05),
     ("subscribers", "--pubsub", 100, 0.05),
     ("proxies", "--proxies", 100, 0.05),
@@ -23,8 +23,7 @@ pub const MODES: [Mode; 22] = [
     ("lossless sentinels", "--lossless --sentinels", 30, 0.05),
     ("lossless replication", "--lossless --replication", 56, 0.05),
     ("deployments", "--deployments", 40, 0.05),
-    ("operator", "--operator", 40, 0.025),
-    ("protected mode", "--protected", 16, 0.025),
+    ("operator", "--operator", 56, 0.05),
     ("sick hosts", "--sick-hosts", 42, 0.05),
     ("exactly once", "--exactly-once", 100, 0.025),
     ("exactly once in clusters", "--exactly-once-cluster", 10, 0.025),

@@ -3,6 +3,7 @@
 mod backup;
 mod bad_disks;
 mod declarations;
+mod defaults;
 mod exactly_once;
 mod identity;
 mod lost_majority;
@@ -242,20 +243,6 @@ fn two_servers_and_a_witness_survive_the_loss_of_the_primary() {
 }
 
 #[test]
-fn after_all_servers_crash_only_auto_takeover_accepts_their_files() {
-    let mut set = Deployment::start(3, "appendonly yes");
-    expect(set.proxy(0), "SET a 1", "OK");
-    set.servers.iter().for_each(|server| expect(server.port, "INFO keyspace", "keys=1"));
-    set.servers.iter().for_each(|server| server.process.signal(Signal::STOP));
-    set.servers.iter_mut().for_each(|server| server.process.kill());
-    set.servers.iter_mut().for_each(Server::restart);
-    expect(set.first, "INFO deployment", "holdfast lossless recover");
-    set.configure(&["lossless-auto-takeover", "yes"]);
-    set.settle();
-    expect(set.proxy(0), "GET a", "1");
-}
-
-#[test]
 fn the_rollback_keeps_the_primary_serving_and_closes_the_proxy_ports() {
     let set = Deployment::start(3, "lossless-lease 3000");
     set.configure(&["deployment-paused", "yes"]);
@@ -274,6 +261,8 @@ fn a_cluster_forms_and_scales_out_and_in() {
     let mut cluster = Deployment::start(4, TWO_SHARDS);
     let keys: Vec<String> = (0..500).map(|number| format!("key:{number}")).collect();
     expect(cluster.proxy(0), &format!("MSET {} 1", keys.join(" 1 ")), "OK");
+    let library = "#!lua name=shop\nredis.register_function('one', function() return 1 end)";
+    assert_eq!(connect(cluster.proxy(0)).call(&["FUNCTION", "LOAD", library]), "shop");
     (0..2).for_each(|_| cluster.add(""));
     for (shards, spares) in [(3, &[][..]), (2, &[4, 5])] {
         let all = peers(cluster.first, 6);
@@ -282,12 +271,15 @@ fn a_cluster_forms_and_scales_out_and_in() {
         wait_until("the spares", || cluster.with_role("spare") == spares);
         cluster.settle();
         expect(cluster.proxy(5), &format!("EXISTS {}", keys.join(" ")), "500");
+        for index in [cluster.with_role("primary"), cluster.with_role("replica")].concat() {
+            expect(cluster.servers[index].port, "FUNCTION LIST", "shop");
+        }
     }
 }
 
 #[test]
 fn two_copies_on_one_host_are_exchanged_for_those_of_another_shard() {
-    let more = format!("{TWO_SHARDS}\ndeployment-replace-after 1\nappendonly yes");
+    let more = format!("{TWO_SHARDS}\ndeployment-replace-after 1");
     let mut cluster = Deployment::declare(4, &more);
     for host in 0..4 {
         cluster.add(&format!("deployment-host host-{host}"));
@@ -444,6 +436,7 @@ fn servers_with_different_data_keep_it() {
 fn contradictory_directives_stop_the_start() {
     for (more, text) in [
         ("lossless no", "a deployment is always lossless"),
+        ("deployment-protected-mode no", "always protected"),
         ("deployment-shards 2", "requires 'cluster-enabled yes'"),
         ("deployment-peers a b a", "a is listed twice"),
         ("deployment-peers \"\"", "must be set together"),

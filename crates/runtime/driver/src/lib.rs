@@ -60,6 +60,7 @@ pub use log::{LogStyle, RedisLog};
 pub use mailbox::Mailboxes;
 pub use net::tcp_listener;
 pub use options::{Allocator, LogSink, MetricsServer, Options};
+pub use process_metrics::memory_capacity;
 pub use sys::{
     SPARE_FILES, max_open_files, preallocate_fd_table, raise_open_files, shutdown_sockets,
 };

@@ -11,10 +11,7 @@ pub(crate) fn constants() -> ProcessMetrics {
     let uname = rustix::system::uname();
     let text = |s: &std::ffi::CStr| s.to_string_lossy().into_owned();
     ProcessMetrics {
-        capacity: machine::Capacity {
-            host: memory_total(),
-            cgroup: cgroup_limit(Path::new("/proc/self/cgroup"), Path::new("/sys/fs/cgroup")),
-        },
+        capacity: memory_capacity(),
         pid: std::process::id(),
         executable: std::env::current_exe()
             .map_or_else(|_| String::new(), |p| p.to_string_lossy().into_owned()),
@@ -25,6 +22,14 @@ pub(crate) fn constants() -> ProcessMetrics {
             text(uname.machine())
         ),
         ..ProcessMetrics::default()
+    }
+}
+
+/// The memory that this process can get.
+pub fn memory_capacity() -> machine::Capacity {
+    machine::Capacity {
+        host: memory_total(),
+        cgroup: cgroup_limit(Path::new("/proc/self/cgroup"), Path::new("/sys/fs/cgroup")),
     }
 }
 

@@ -55,6 +55,8 @@ pub struct Entry {
     pub replaced: u64,
     /// The same for this server's files. It is not taken from other servers.
     pub replaced_here: Option<u64>,
+    /// The server that holds or sends this entry ignores it, because its files have changed since.
+    pub is_overruled: bool,
 }
 
 /// The settings, as one server knows them.
@@ -100,7 +102,7 @@ impl Settings {
         &self.entries
     }
 
-    /// The same, to fill in [`Entry::replaced_here`].
+    /// The same, to fill in the fields that each server has for itself.
     pub fn entries_mut(&mut self) -> impl Iterator<Item = (&Key, &mut Entry)> {
         self.entries.iter_mut()
     }

@@ -142,8 +142,6 @@ pub(crate) struct Election {
     pub(crate) lease: Span,
     /// The copy comes from files, which may be an old snapshot.
     pub(crate) is_unconfirmed: bool,
-    /// It no longer waits for the other members, which have been absent for too long.
-    pub(crate) has_waited: bool,
     /// For this long after its start, it does not outbid another candidate.
     pub(crate) yield_time: Span,
     /// The term of this server's election that this one has replaced, which is not a rival's.
@@ -206,7 +204,6 @@ impl Election {
             succeeds: None,
             lease: LEASE,
             is_unconfirmed: false,
-            has_waited: false,
             yield_time: Span(0),
             abandoned: None,
             comparison: Comparison::Verified,
@@ -445,13 +442,16 @@ impl Election {
         answers: &[&Answer],
         facts: &Facts<'_>,
     ) -> Result<bool, Failure> {
-        let replaces_set = matches!(self.motive, Motive::Takeover { .. } | Motive::Empty);
+        let is_takeover = matches!(self.motive, Motive::Takeover { .. });
+        let replaces_set = is_takeover || self.motive == Motive::Empty;
         if self.is_unconfirmed && record.is_enabled && !replaces_set && Rule::Compare.applies() {
             // Outside a cluster, a request may also be a Sentinel's.
             let is_chosen = self.motive == Motive::Operator
                 || self.motive == Motive::Requested && facts.is_clustered;
-            self.comparison =
-                Comparison::of(record, answers, facts, !self.has_waited && !is_chosen);
+            self.comparison = Comparison::of(record, answers, facts, !is_chosen);
+        } else if self.is_unconfirmed && is_takeover && record.lists(facts.copy) {
+            // An absent member may have more, and then saves its data when it returns.
+            self.comparison = Comparison::Unverified;
         }
         match &self.comparison {
             Comparison::Behind(name) => Err(Failure::Behind(name.clone())),

@@ -54,14 +54,20 @@ pub(crate) fn with_checksum(text: &str) -> String {
 }
 
 fn checksum(entries: &[Entry]) -> String {
+    let words = entries.iter().flat_map(|entry| {
+        [entry.keyword.as_str()].into_iter().chain(entry.rest.split_whitespace())
+    });
+    format!("{:08x}", exact_checksum(words.map(str::to_ascii_lowercase)))
+}
+
+/// The checksum of these words, including their case.
+pub fn exact_checksum(words: impl Iterator<Item = impl AsRef<[u8]>>) -> u32 {
     let mut digest = CRC.digest();
-    for entry in entries {
-        for word in [entry.keyword.as_str()].into_iter().chain(entry.rest.split_whitespace()) {
-            digest.update(word.to_ascii_lowercase().as_bytes());
-            digest.update(b" ");
-        }
+    for word in words {
+        digest.update(word.as_ref());
+        digest.update(b" ");
     }
-    format!("{:08x}", digest.finalize())
+    digest.finalize()
 }
 
 fn split(text: &str) -> Vec<Entry> {

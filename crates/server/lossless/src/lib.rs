@@ -58,7 +58,7 @@ pub use local_copy::{DataOffsets, LoadedData, LocalCopy, StoredCopy};
 pub use message::{LEASE, LEASE_RANGE_MS, Reply, Request};
 pub use origin::{Origin, Service};
 pub use presence::Presence;
-pub use protocol::{ARRIVAL_TIME, Event, Protocol, ReplacementRequest, WitnessState};
+pub use protocol::{Event, Protocol, ReplacementRequest, WitnessState};
 pub use record::{Member, Record, WitnessRef};
 pub use rule::Rule;
 pub use state_file::{Membership, State, StateFile};

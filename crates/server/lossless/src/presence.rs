@@ -58,8 +58,8 @@ pub struct Presence {
     pub(crate) state: CopyState,
     /// The position of its last write.
     pub(crate) position: Position,
-    /// Its copy comes from files that may be a snapshot, so it asks for the others' presence.
-    pub(crate) is_unconfirmed: bool,
+    /// It asks for the presence of the others, to compare its copy with theirs.
+    pub(crate) compares: bool,
     /// It is a primary with a slow network, and asks to be replaced.
     pub(crate) wants_successor: bool,
 }
@@ -71,7 +71,7 @@ impl Presence {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let request = text.strip_suffix(WANTS_SUCCESSOR);
         let parts: Vec<&str> = request.unwrap_or(text).split('/').take(8).collect();
-        let [name, process, copy, state, term, offset, unconfirmed] = parts[..] else {
+        let [name, process, copy, state, term, offset, compares] = parts[..] else {
             return None;
         };
         let is_node_id = name.len() <= 40 && name.bytes().all(|byte| byte.is_ascii_alphanumeric());
@@ -82,7 +82,7 @@ impl Presence {
             copy: CopyId::parse(copy)?,
             state: COPY_STATES.iter().find(|(_, word)| *word == state)?.0,
             position: Position { term: term.parse().ok()?, offset: offset.parse().ok()? },
-            is_unconfirmed: unconfirmed == "1",
+            compares: compares == "1",
             wants_successor: request.is_some(),
         })
     }
@@ -97,8 +97,8 @@ impl Presence {
 impl fmt::Display for Presence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Presence { name, process, copy, position: Position { term, offset }, .. } = self;
-        let (state, unconfirmed) = (COPY_STATES[self.state as usize].1, self.is_unconfirmed);
-        write!(f, "{name}/{process:x}/{copy}/{state}/{term}/{offset}/{}", u8::from(unconfirmed))?;
+        let (state, compares) = (COPY_STATES[self.state as usize].1, self.compares);
+        write!(f, "{name}/{process:x}/{copy}/{state}/{term}/{offset}/{}", u8::from(compares))?;
         f.write_str(if self.wants_successor { WANTS_SUCCESSOR } else { "" })
     }
 }
@@ -120,7 +120,7 @@ const TWINS: [(Twin, &str); 3] =
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Attendance {
     pub(crate) twin: Twin,
-    /// The other processes of the shard, if the requester is unconfirmed. Otherwise only a
+    /// The other processes of the shard, if the requester asks for them. Otherwise only a
     /// primary that wants a successor.
     pub(crate) others: Vec<Presence>,
 }
@@ -181,7 +181,7 @@ impl Register {
         };
         let all = self.0.iter().map(|entry| &entry.presence);
         let others = all.filter(|other| {
-            (presence.is_unconfirmed || other.wants_successor) && other.name != presence.name
+            (presence.compares || other.wants_successor) && other.name != presence.name
         });
         Attendance { twin, others: others.cloned().collect() }
     }

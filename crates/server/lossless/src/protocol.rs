@@ -34,6 +34,8 @@ pub use replacement::ReplacementRequest;
 const SLOW_POLL: Span = Span::secs(1);
 /// How often any other server that is not the primary does.
 const FAST_POLL: Span = Span::millis(50);
+/// How often a replica does while it compares its offset with those of the others.
+const COMPARISON_POLL: Span = Span::millis(5);
 /// How often a wait for the disk or the witnesses is observed while it may turn out to be slow.
 const WAIT_POLL: Span = Span::millis(20);
 /// Answers older than this lead to no decision.
@@ -42,9 +44,6 @@ const MAX_AGE: Span = Span::secs(2);
 const ELECTION_TIME: Span = Span::millis(1500);
 /// The delay between the replicas that stand by themselves, in the order of the record.
 const RANK_DELAY: Span = Span::millis(200);
-/// How long a copy that comes from files waits for another in-sync copy to compare itself with. A
-/// late host must not cost its writes, and a lost one must not stop the shard for good.
-pub const ARRIVAL_TIME: Span = Span::secs(60);
 /// How many forgotten shards are remembered.
 const MAX_FORGOTTEN: usize = 8;
 
@@ -122,8 +121,8 @@ pub struct Protocol {
     confirmation: Confirmation,
     /// When a copy that comes from files had been loaded.
     loaded_at: Option<Instant>,
-    /// Since when such a copy has reached the witnesses, and no other in-sync copy has.
-    alone_since: Option<Instant>,
+    /// Such a copy has reached the witnesses, and no other in-sync copy has.
+    is_alone: bool,
     health: Health,
     replacement: Replacement,
 }
@@ -173,7 +172,7 @@ impl Protocol {
             presence: None,
             confirmation: Confirmation::Confirmed,
             loaded_at: None,
-            alone_since: None,
+            is_alone: false,
             health: Health::default(),
             replacement: Replacement::default(),
         }
@@ -500,7 +499,13 @@ impl Protocol {
         let event = event.or_else(|| self.elect(facts, now));
         let may_stand = self.is_vacant() || self.replacement.is_requested(now);
         let is_quiet = is_linked && !(self.watches_lease && may_stand) && !self.seeks_primary(now);
-        self.poll = if is_quiet { SLOW_POLL } else { FAST_POLL };
+        self.poll = if self.compares_siblings(facts, now) {
+            COMPARISON_POLL
+        } else if is_quiet {
+            SLOW_POLL
+        } else {
+            FAST_POLL
+        };
         self.update_presence(facts, now);
         self.update_contacts(now);
         event
@@ -538,7 +543,6 @@ impl Protocol {
         election.succeeds = self.replacement.requested_term();
         election.lease = self.lease;
         election.is_unconfirmed = self.confirmation != Confirmation::Confirmed;
-        election.has_waited = self.alone_since.is_some_and(|since| now >= since + ARRIVAL_TIME);
         match election.advance(&self.views, facts, &mut self.rng, now) {
             Progress::Waiting => None,
             Progress::Found(record) => {

@@ -40,6 +40,8 @@ pub enum Rule {
     Lapse,
     /// It does not count a witness that has just been unavailable, perhaps to the primary too.
     Grace,
+    /// If writes need a replica, the replica with the most data stands first.
+    Furthest,
     /// A failure does not justify deposing a primary that has been elected again since.
     Reelected,
     /// A copy that comes from files is not elected while a running server has more of its shard.

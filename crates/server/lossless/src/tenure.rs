@@ -22,6 +22,9 @@ const MIN_LATE: Span = Span::millis(300);
 const LATE: Span = Span::secs(1);
 /// The same while the primary's own network is slow. It needs its replicas to replace it then.
 const LATE_ON_SLOW_NETWORK: Span = Span::secs(4);
+/// A replica has further time for a large write, as if it received and stored this many bytes in a
+/// millisecond.
+const MIN_BYTES_PER_MS: u64 = 32 << 10;
 /// A replica that acknowledges within this time may join.
 const CAUGHT_UP: Span = Span::millis(250);
 /// How long replies wait for the other members to connect after a failover.
@@ -94,11 +97,18 @@ impl Follower {
 
     /// Whether it is demonstrably slower than two other copies.
     fn is_outpaced(&self, lease: Span, now: Instant) -> bool {
-        self.behind_since.is_some_and(|since| now.since(since) > tolerance(lease))
+        self.behind_since.is_some_and(|since| now > since + self.transfer_time() + tolerance(lease))
     }
 
     fn is_late(&self, lease: Span, now: Instant) -> bool {
-        self.acknowledged < Some(self.goal.0) && now.since(self.goal.1) > time_to_acknowledge(lease)
+        let deadline = self.goal.1 + self.transfer_time() + time_to_acknowledge(lease);
+        self.acknowledged < Some(self.goal.0) && now > deadline
+    }
+
+    /// The time that the bytes up to its goal may take.
+    fn transfer_time(&self) -> Span {
+        let missing = self.acknowledged.map_or(0, |offset| self.goal.0.saturating_sub(offset));
+        Span::millis(missing / MIN_BYTES_PER_MS)
     }
 }
 

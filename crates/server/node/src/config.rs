@@ -5,6 +5,7 @@
 
 pub mod cluster;
 mod deployment;
+mod deployment_defaults;
 mod derived;
 mod field;
 mod hint;
@@ -30,6 +31,7 @@ mod warnings;
 
 pub use self::deployment::Deployment;
 pub use self::lossless::Lossless;
+pub use deployment_defaults::DeploymentDefaults;
 pub(crate) use derived::{Change, ConfigSet};
 pub use directive::{Access, Directive, Support};
 pub use directives::GROUPS;
@@ -96,6 +98,8 @@ pub struct Config {
     pub lossless: Lossless,
     /// The deployment that the server forms with its peers.
     pub deployment: Deployment,
+    /// Which directives follow the defaults of a deployment.
+    pub defaults: DeploymentDefaults,
     /// `repl-timeout`, in seconds.
     pub repl_timeout: u64,
     /// `repl-ping-replica-period`, in seconds.
@@ -471,6 +475,7 @@ impl Default for Config {
             },
             lossless: Lossless::default(),
             deployment: Deployment::default(),
+            defaults: DeploymentDefaults::default(),
             repl_timeout: 60,
             repl_ping_period: 10,
             repl_backlog_size: DEFAULT_BACKLOG_SIZE,
@@ -680,11 +685,17 @@ impl Config {
             return Err(String::from(why));
         }
         self.put(directive, value);
+        self.apply_deployment_defaults();
         Ok(())
     }
 
-    /// Stores a normalised value.
+    /// Stores a normalised value that the operator has stated.
     fn put(&mut self, directive: &'static Directive, value: Vec<u8>) {
+        self.mark_stated(directive);
+        self.store(directive, value);
+    }
+
+    fn store(&mut self, directive: &'static Directive, value: Vec<u8>) {
         match directive.support {
             Support::Supported(slot) => (slot.set)(self, &value),
             _ if value == directive.default.as_bytes() => {

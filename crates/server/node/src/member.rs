@@ -14,6 +14,8 @@ pub(crate) struct Member {
     reported: ShardRole,
     /// The declared numbers beyond which the servers are about to be removed.
     scaling_in_to: Option<Shape>,
+    /// This process was serving clients before it joined.
+    is_adopted: bool,
 }
 
 /// The part of a report whose change the manager has to see at once.
@@ -29,7 +31,14 @@ impl Member {
         let mut rng = Rng::new(seed);
         let id = NodeId::random(|| rng.next_u64());
         let reported = ShardRole::default();
-        Member { id, hostname: String::new(), hash_seed, reported, scaling_in_to: None }
+        Member {
+            id,
+            hostname: String::new(),
+            hash_seed,
+            reported,
+            scaling_in_to: None,
+            is_adopted: false,
+        }
     }
 
     pub(crate) fn hash_seed(&self) -> &str {
@@ -50,6 +59,14 @@ impl Member {
 
     pub(crate) fn set_hostname(&mut self, name: &str) {
         self.hostname = name.into();
+    }
+
+    pub(crate) fn is_adopted(&self) -> bool {
+        self.is_adopted
+    }
+
+    pub(crate) fn set_adopted(&mut self, is_adopted: bool) {
+        self.is_adopted = is_adopted;
     }
 
     pub(crate) fn expect_removal(&mut self, declared: Shape) {

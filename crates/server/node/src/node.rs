@@ -484,7 +484,8 @@ impl Node {
         let replica = self.role.is_replicating();
         let misconf =
             self.files.is_misconfigured(&self.config) || self.files.aof().write_error().is_some();
-        let lonely = !replica && self.replica_links.lacks_replicas(&self.config.repl);
+        self.replica_links.set_needed(self.replicas_to_admit_writes());
+        let lonely = !replica && self.replica_links.lacks_replicas();
         let unsound = match (misconf, lonely || self.config.clients.standby) {
             (true, _) => gate::WRITE | gate::HEALTHY,
             (false, true) => gate::WRITE,

@@ -30,6 +30,8 @@ pub(crate) struct ReplicaLinks {
     last_newline: Instant,
     /// The number of replicas within `min-replicas-max-lag`.
     good: usize,
+    /// The number of such replicas that a write needs.
+    needed: usize,
     /// Whether the log says that `min-replicas-to-write` is rejecting writes.
     logged_shortage: bool,
     /// A replica has sent PSYNC since this was last taken.
@@ -120,8 +122,12 @@ impl ReplicaLinks {
     }
 
     /// Whether `min-replicas-to-write` forbids a primary to write.
-    pub(crate) fn lacks_replicas(&self, repl: &Repl) -> bool {
-        repl.min_replicas > 0 && repl.max_lag > 0 && (self.good as u64) < repl.min_replicas
+    pub(crate) fn lacks_replicas(&self) -> bool {
+        self.good < self.needed
+    }
+
+    pub(crate) fn set_needed(&mut self, replicas: usize) {
+        self.needed = replicas;
     }
 
     /// Recounts the replicas within `min-replicas-max-lag`, or takes lossless mode's count.
@@ -131,12 +137,12 @@ impl ReplicaLinks {
 
     /// Logs when `min-replicas-to-write` starts or stops rejecting writes.
     pub(crate) fn log_shortage(&mut self, is_primary: bool, repl: &Repl, out: &mut Out) {
-        let is_short = is_primary && self.lacks_replicas(repl);
+        let is_short = is_primary && self.lacks_replicas();
         if std::mem::replace(&mut self.logged_shortage, is_short) == is_short {
             return;
         }
         if is_short {
-            let (good, lag, needed) = (self.good, repl.max_lag, repl.min_replicas);
+            let (good, lag, needed) = (self.good, repl.max_lag, self.needed);
             out.log(
                 Level::Warning,
                 format_args!(

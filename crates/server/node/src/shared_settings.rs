@@ -62,6 +62,38 @@ fn value_of(config: &Config, key: &Key) -> Option<Vec<u8>> {
     }
 }
 
+/// The same without the defaults of a deployment, which differ between hosts and releases. A new
+/// default is no change of the files.
+fn stated_value(config: &Config, key: &Key) -> Option<Vec<u8>> {
+    match key {
+        Key::Directive(name) if config.has_deployment_default(name) => {
+            config::find(name).map(|directive| directive.default.into())
+        }
+        _ => value_of(config, key),
+    }
+}
+
+/// Whether a directive has its value from the defaults of a deployment.
+fn follows_default(config: &Config, key: &Key) -> bool {
+    matches!(key, Key::Directive(name) if config.has_deployment_default(name))
+}
+
+/// Whether the files neither define a user, nor give a directive another value than its default.
+fn is_omitted(files: &Config, key: &Key) -> bool {
+    stated_value(files, key) == stated_value(&Config::default(), key)
+}
+
+/// Gives a configuration the value that the files have.
+fn restore_value(config: &mut Config, files: &Config, key: &Key) -> Result<(), String> {
+    match key {
+        Key::Directive(name) if files.has_deployment_default(name) => {
+            config.restore_deployment_default(name);
+            Ok(())
+        }
+        _ => set_value(config, key, value_of(files, key).as_deref()),
+    }
+}
+
 fn set_value(config: &mut Config, key: &Key, value: Option<&[u8]>) -> Result<(), String> {
     match key {
         Key::User(name) => config.admission.acl.replace_user(name, value),
@@ -93,10 +125,17 @@ fn passwords(rules: Option<&[u8]>) -> impl Iterator<Item = &[u8]> {
 /// that it revokes, and then the whole value. So an edit of a user's other rules does not bring a
 /// revoked password back.
 fn replaced(files: &Config, key: &Key, value: Option<&[u8]>) -> Vec<u64> {
-    let own = value_of(files, key);
+    let own = stated_value(files, key);
     let rules = own.as_deref().filter(|_| matches!(key, Key::User(_)));
     let revoked = passwords(rules).filter(|old| passwords(value).all(|kept| kept != *old));
     revoked.map(Some).chain([own.as_deref()]).map(fingerprint).collect()
+}
+
+/// Whether an entry overrides the files. It does not once they have changed its value.
+fn is_in_force(files: &Config, key: &Key, entry: &Entry) -> bool {
+    let replaced = replaced(files, key, entry.value.as_deref());
+    stated_value(files, key) == entry.value
+        || entry.replaced_here.is_some_and(|here| replaced.contains(&here))
 }
 
 /// Starting.
@@ -141,7 +180,7 @@ impl SharedSettings {
         let failures =
             shared.apply(config, false).into_iter().filter_map(|applied| applied.warning());
         let entries = shared.settings.entries().iter();
-        let overruled = entries.filter(|(key, entry)| !shared.is_in_force(key, entry));
+        let overruled = entries.filter(|(_, entry)| entry.is_overruled);
         let why = "because this server's files have changed it";
         let overruled =
             overruled.map(|(key, _)| format!("Ignoring the deployment's setting of {key}, {why}"));
@@ -180,19 +219,32 @@ impl SharedSettings {
 
     /// Takes what is later in another server's settings.
     pub(crate) fn merge(&mut self, other: Settings) {
-        // The files of a new server may be later than the settings, as after an upgrade.
         let is_new = self.settings.hash_seed().is_none();
         self.change(|settings| settings.merge(other));
         for (key, entry) in self.settings.entries_mut() {
-            let own = || replaced(&self.files, key, entry.value.as_deref())[0];
-            entry.replaced_here.get_or_insert_with(|| if is_new { entry.replaced } else { own() });
+            if entry.replaced_here.is_some() {
+                continue;
+            }
+            // The files of a new server may be later than the settings, as after an upgrade. If
+            // they omit the value, that is a change only if the sender's files have changed it too.
+            let may_be_later = is_new && (entry.is_overruled || !is_omitted(&self.files, key));
+            let own = replaced(&self.files, key, entry.value.as_deref())[0];
+            entry.replaced_here = Some(if may_be_later { entry.replaced } else { own });
+        }
+        self.mark_overruled();
+    }
+
+    /// Notes which entries this server ignores, for the new servers that get them from it.
+    fn mark_overruled(&mut self) {
+        for (key, entry) in self.settings.entries_mut() {
+            entry.is_overruled = !is_in_force(&self.files, key, entry);
         }
     }
 
     /// The entry that sets a value in this version.
     fn new_entry(&self, key: &Key, value: Option<Vec<u8>>, version: Version) -> Entry {
         let replaced = replaced(&self.files, key, value.as_deref())[0];
-        Entry { value, version, replaced, replaced_here: Some(replaced) }
+        Entry { value, version, replaced, replaced_here: Some(replaced), is_overruled: false }
     }
 
     /// Adds what the other members need to know to a report.
@@ -221,13 +273,6 @@ impl SharedSettings {
 
 /// The configuration.
 impl SharedSettings {
-    /// Whether an entry overrides the files. It does not once they have changed its value.
-    fn is_in_force(&self, key: &Key, entry: &Entry) -> bool {
-        let replaced = replaced(&self.files, key, entry.value.as_deref());
-        value_of(&self.files, key) == entry.value
-            || entry.replaced_here.is_some_and(|here| replaced.contains(&here))
-    }
-
     pub(crate) fn needs_applying(&self) -> bool {
         self.needs_applying
     }
@@ -239,26 +284,29 @@ impl SharedSettings {
         let keys: BTreeSet<Key> = entries.keys().chain(self.applied.keys()).cloned().collect();
         let mut changes = Vec::new();
         for key in keys {
-            let entry = entries.get(&key).filter(|entry| self.is_in_force(&key, entry));
+            let entry = entries.get(&key).filter(|entry| is_in_force(&self.files, &key, entry));
             if entry.map(|entry| &entry.version) == self.applied.get(&key) {
                 continue;
             } else if is_loading && is_fixed_while_loading(&key) {
                 self.needs_applying = true;
                 continue;
             }
-            let (value, action) = match entry {
+            let before = (value_of(config, &key), follows_default(config, &key));
+            let (action, result) = match entry {
                 Some(Entry { value, version, .. }) => {
                     self.applied.insert(key.clone(), *version);
-                    (value.clone(), if value.is_some() { "set" } else { "deleted" })
+                    let action = if value.is_some() { "set" } else { "deleted" };
+                    let is_needed = before != (value.clone(), false);
+                    (action, is_needed.then(|| set_value(config, &key, value.as_deref())))
                 }
                 None => {
                     self.applied.remove(&key);
-                    (value_of(&self.files, &key), "dropped")
+                    let own = (value_of(&self.files, &key), follows_default(&self.files, &key));
+                    ("dropped", (before != own).then(|| restore_value(config, &self.files, &key)))
                 }
             };
-            if value != value_of(config, &key) {
-                let error = set_value(config, &key, value.as_deref()).err();
-                changes.push(Applied { key, action, error });
+            if let Some(result) = result {
+                changes.push(Applied { key, action, error: result.err() });
             }
         }
         changes
@@ -270,7 +318,7 @@ impl SharedSettings {
         for (key, entry) in self.settings.entries() {
             if self.applied.contains_key(key) && value_of(&config, key) == entry.value {
                 // The files' value was valid, unless the directive is unknown and never changed.
-                let _ = set_value(&mut config, key, value_of(&self.files, key).as_deref());
+                let _ = restore_value(&mut config, &self.files, key);
             }
         }
         config
@@ -297,12 +345,13 @@ impl SharedSettings {
     /// A file that has caught up with an entry wins as soon as it changes again.
     fn follow_files(&mut self) {
         for (key, entry) in self.settings.entries_mut() {
-            let value = value_of(&self.files, key);
+            let value = stated_value(&self.files, key);
             let own = Some(fingerprint(value.as_deref()));
             if value == entry.value && entry.replaced_here != own {
                 (entry.replaced_here, self.revision) = (own, self.revision + 1);
             }
         }
+        self.mark_overruled();
         self.needs_applying = true;
     }
 }

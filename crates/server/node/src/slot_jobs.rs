@@ -33,6 +33,8 @@ pub(crate) mod link_command {
     pub(crate) const LAST: &[u8] = b"LAST";
     /// GIVE is committed. The next argument is its epoch.
     pub(crate) const GIVEN: &[u8] = b"GIVEN";
+    /// The next argument is the source's function libraries, as FUNCTION DUMP returns them.
+    pub(crate) const LIBRARIES: &[u8] = b"LIBRARIES";
     /// Asks for an acknowledgement.
     pub(crate) const ACK: &[u8] = b"ACK";
 }

@@ -99,7 +99,7 @@ impl Functions {
 }
 
 /// The name in a library's first line, `#!lua name=shop`; without one, the whole text is its name.
-fn name(text: &[u8]) -> Vec<u8> {
+pub fn name(text: &[u8]) -> Vec<u8> {
     let first = text.split(|byte| *byte == b'\n').next().unwrap_or_default();
     let words = wire::words::split(first).unwrap_or_default();
     let named = |word: Vec<u8>| {

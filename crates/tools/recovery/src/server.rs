@@ -48,6 +48,8 @@ pub struct Shard {
     pub has_witness_majority: bool,
     /// Its witnesses report that others have replaced them.
     pub has_outdated_witnesses: bool,
+    /// Its copy comes from files, and waits for another in-sync copy to compare itself with.
+    pub is_uncompared: bool,
     /// The in-sync set.
     pub copies: Vec<Address>,
     pub(crate) id: String,
@@ -131,6 +133,7 @@ impl Shard {
                 > number("lossless_witnesses")
                 && !has_outdated_witnesses,
             has_outdated_witnesses,
+            is_uncompared: number("lossless_uncompared") == 1,
             copies: copies.collect(),
             is_in_sync: number("lossless_in_sync") == 1,
             is_serving: number("lossless_serving") == 1,

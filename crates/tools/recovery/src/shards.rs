@@ -151,7 +151,11 @@ impl<'s> Survey<'s> {
         rival: Option<usize>,
     ) -> Option<ShardPlan> {
         let (servers, newest) = (self.servers, group.newest);
-        let is_down = matches!(servers[newest].state.as_deref(), Some("lost" | "blocked"));
+        // A recovered primary may be blocked only because it lacks its superseded servers.
+        let awaits_replicas =
+            !superseded.is_empty() && group.view.is_some_and(|own| own.is_serving);
+        let is_down = matches!(servers[newest].state.as_deref(), Some("lost" | "blocked"))
+            && !awaits_replicas;
         let mut copies = [&group.servers[..], &superseded].concat();
         let has_keyspace = copies.iter().any(|index| servers[*index].has_keyspace());
         if !(is_down && has_keyspace) && superseded.is_empty() && rival.is_none() {
@@ -254,13 +258,14 @@ impl<'s> Survey<'s> {
 
     fn action(&self, plan: &ShardPlan) -> Action {
         let (chosen, newest) = (&self.servers[plan.chosen], &self.servers[plan.newest]);
+        let is_uncompared = chosen.shard.as_ref().is_some_and(|shard| shard.is_uncompared);
         if !newest.shard.as_ref().is_some_and(|shard| shard.has_witness_majority) {
             if self.choices.witnesses_lost {
                 Action::NewGeneration
             } else {
                 Action::None(NO_WITNESSES.into())
             }
-        } else if !plan.in_sync.contains(&plan.chosen) {
+        } else if !plan.in_sync.contains(&plan.chosen) || is_uncompared {
             Action::Takeover
         } else if chosen.is_primary {
             let Server { name, reason, .. } = chosen;

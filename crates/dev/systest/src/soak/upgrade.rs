@@ -1,4 +1,4 @@
-//! The rolling upgrade and rollback of docs/operate/upgrade.md, from each release to this tree.
+//! The rolling upgrade and rollback of docs/operate/upgrade.md, from the previous release.
 //!
 //! `holdfast check` writes throughout. No acknowledged write may be lost, and afterwards every
 //! server must have the data that the release had. In lossless mode, a primary is also suspended
@@ -23,7 +23,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             options,
         );
     }
-    release::COMMITS.into_iter().try_for_each(|commit| run_from(&release::build(commit)?, options))
+    run_from(&release::build(release::PREVIOUS)?, options)
 }
 
 fn run_from(old: &Path, options: &Options) -> Result<()> {

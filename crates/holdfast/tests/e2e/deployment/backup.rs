@@ -1,7 +1,7 @@
 //! A backup that follows a deployment.
 
 use super::exactly_once::CLUSTER;
-use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect};
+use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect, query};
 use crate::backup::files;
 use crate::support::backup::{
     at, backup, follow, follow_command, location, restore, wait_for_archive,
@@ -64,6 +64,7 @@ fn a_rolling_restart_needs_no_full_resync_and_leaves_no_gap() {
 #[test]
 fn its_users_and_settings_reach_all_servers_of_another_deployment() {
     let (source, target) = (Deployment::start(3, ""), Deployment::start(4, TWO_SHARDS));
+    let default_limit = query(target.first, "CONFIG GET maxmemory").unwrap();
     let (dir, mut client) = (TestDir::new(), connect(source.proxy(0)));
     client.ok("ACL SETUSER app on >app-secret ~* +get");
     client.ok("CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lfu");
@@ -74,7 +75,7 @@ fn its_users_and_settings_reach_all_servers_of_another_deployment() {
     restore(&dir, target.first, &["--pass", PASSWORD, "--users", "--settings"], 0);
     for server in &target.servers {
         expect(server.port, "CONFIG GET maxmemory-policy", "allkeys-lfu");
-        expect(server.port, "CONFIG GET maxmemory", "maxmemory 0");
+        expect(server.port, "CONFIG GET maxmemory", &default_limit);
         expect(server.port, "AUTH app app-secret", "OK");
     }
 }

@@ -1,6 +1,6 @@
 //! Files that cannot be written or loaded. The simulator has the faults that need a slow disk.
 
-use super::identity::{DURABLE, cut_power};
+use super::identity::cut_power;
 use super::{Deployment, expect, query, tool};
 use crate::support::metrics::get;
 use rustix::process::Signal;
@@ -83,7 +83,7 @@ fn the_primary_stays_ready_if_no_node_can_save_nodes_conf() {
 #[test]
 fn a_damaged_aof_is_renamed_only_once_another_copy_is_serving() {
     for (step, suffix) in [(0, ".incr.aof"), (1, ".incr.aof"), (0, ".manifest")] {
-        let mut set = Deployment::start(3, DURABLE);
+        let mut set = Deployment::start(3, "");
         expect(set.proxy(0), "SET a 1", "OK");
         let damaged = (set.primary() + step) % 3;
         cut_power(&mut set);
@@ -113,7 +113,7 @@ fn a_damaged_aof_is_renamed_only_once_another_copy_is_serving() {
 /// the data of the other copies to win.
 fn aof_damage_is_repaired(suffix: &str, is_crash: bool, damage: fn(&str) -> String) {
     let preamble = if suffix == ".base.aof" { "no" } else { "yes" };
-    let mut set = Deployment::start(3, &format!("{DURABLE}\naof-use-rdb-preamble {preamble}"));
+    let mut set = Deployment::start(3, &format!("aof-use-rdb-preamble {preamble}"));
     let damaged = set.primary();
     let port = set.servers[damaged].port;
     expect(port, "SET in-base right", "OK");
@@ -160,7 +160,7 @@ fn a_server_with_a_changed_value_in_its_aof_is_out_of_sync() {
 fn a_server_with_a_damaged_state_file_starts_empty_once_the_others_serve() {
     let cluster = "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 2";
     for (topology, is_nodes_conf) in [("", false), (cluster, false), (cluster, true)] {
-        let mut set = Deployment::start(3, &format!("{DURABLE}\n{topology}"));
+        let mut set = Deployment::start(3, topology);
         expect(set.proxy(0), "SET a 1", "OK");
         let damaged = set.primary();
         cut_power(&mut set);
@@ -192,7 +192,7 @@ fn a_server_with_a_damaged_state_file_starts_empty_once_the_others_serve() {
 
 #[test]
 fn a_witness_with_a_damaged_file_is_enrolled_again() {
-    let mut set = Deployment::start(3, DURABLE);
+    let mut set = Deployment::start(3, "");
     let primary = set.primary();
     let server = &mut set.servers[(primary + 1) % 3];
     server.process.kill();
@@ -211,7 +211,7 @@ fn a_witness_with_a_damaged_file_is_enrolled_again() {
 fn a_cluster_primary_with_a_damaged_rdb_file_resyncs_from_its_successor() {
     let mut cluster = Deployment::start(
         3,
-        "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 2\nsave 3600 1",
+        "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 2\nappendonly no",
     );
     let old = cluster.primary();
     expect(cluster.servers[old].port, "SET a 1", "OK");

@@ -92,7 +92,7 @@ impl Site {
         let directives = format!(
             "deployment-name {name}\ndeployment-peers {}\ncluster-enabled {cluster}\n\
              deployment-shards {shards}\ndeployment-replicas {replicas}\n{persistence}\n\
-             requirepass {PASSWORD}\nproxy-port {}\nlossless-auto-takeover yes",
+             requirepass {PASSWORD}\nproxy-port {}",
             peers.join(" "),
             port + PROXY
         );

@@ -320,7 +320,7 @@ fn a_primary_with_a_reserve_does_not_say_that_no_write_has_run() {
 
 #[test]
 fn a_primary_that_restarts_at_once_finds_the_reply_logs_in_its_aof() {
-    let mut set = start("appendonly yes\nappendfsync always\nlossless-lease 3000", false);
+    let mut set = start("lossless-lease 3000", false);
     let (primary, replicas) = (set.primary(), set.with_role("replica"));
     let (mut writer, port) = (application(set.proxy(SPARE), false), set.servers[primary].port);
     writer.ask("INCR k").unwrap();
@@ -411,7 +411,7 @@ fn a_lasting_outage_gives_errors_on_the_same_connection() {
 
 #[test]
 fn no_reply_with_a_password_reaches_the_aof() {
-    let set = start("appendonly yes\nappendfsync always\nlossless-lease 3000", false);
+    let set = start("lossless-lease 3000", false);
     let mut client = connect(set.proxy(SPARE));
     client.ok("SET k first");
     client.lines(&["CONFIG GET requirepass", "SET k second"]);

@@ -7,8 +7,6 @@ use std::fs;
 use std::process::Command;
 use testkit::{Server, TestDir, wait_until};
 
-pub(super) const DURABLE: &str = "appendonly yes\nappendfsync always";
-
 fn copy_files(from: &TestDir, to: &TestDir) {
     let mut copy = Command::new("cp");
     copy.arg("-r").arg(from.file(".")).arg(to.data());
@@ -36,7 +34,7 @@ fn restore(server: &Server, snapshot: &TestDir) {
 
 #[test]
 fn a_clone_of_the_primary_stops_and_does_not_succeed_it() {
-    let mut set = Deployment::start(3, DURABLE);
+    let mut set = Deployment::start(3, "");
     expect(set.proxy(0), "SET a old", "OK");
     let primary = set.primary();
     let files = snapshot(&set.servers[primary]);
@@ -52,7 +50,7 @@ fn a_clone_of_the_primary_stops_and_does_not_succeed_it() {
 
 #[test]
 fn a_primary_that_is_restored_from_a_snapshot_takes_the_writes_of_its_replicas() {
-    let mut set = Deployment::start(3, DURABLE);
+    let mut set = Deployment::start(3, "");
     expect(set.proxy(0), "SET early 1", "OK");
     let primary = set.primary();
     let files = snapshot(&set.servers[primary]);
@@ -66,8 +64,8 @@ fn a_primary_that_is_restored_from_a_snapshot_takes_the_writes_of_its_replicas()
 }
 
 #[test]
-fn a_replica_that_starts_long_after_a_restored_primary_keeps_its_later_writes_in_a_file() {
-    let mut set = Deployment::start(3, &format!("{DURABLE}\ndeployment-replicas 1"));
+fn a_replica_that_starts_after_the_recovery_of_a_restored_primary_keeps_its_writes_in_a_file() {
+    let mut set = Deployment::start(3, "deployment-replicas 1");
     expect(set.proxy(0), "SET early 1", "OK");
     let primary = set.primary();
     let [replica, spare] = ["replica", "spare"].map(|role| set.with_role(role)[0]);
@@ -78,12 +76,9 @@ fn a_replica_that_starts_long_after_a_restored_primary_keeps_its_later_writes_in
     restore(&set.servers[primary], &files);
     set.servers[primary].restart();
     set.servers[spare].restart();
-    // It waits a minute for the other copy, which would use up the whole timeout of `expect`.
-    let uptime = || {
-        let info = query(set.servers[primary].port, "INFO server").ok()?;
-        testkit::connection::field(&info, "uptime_in_seconds")?.parse::<u64>().ok()
-    };
-    wait_until("half of that minute has passed", || uptime() >= Some(30));
+    expect(set.servers[primary].port, "INFO replication", "lossless_uncompared:1");
+    let plan = set.expect_tool("lossless recover --yes", primary, "is served by");
+    assert!(plan.contains("if this server's files are from a snapshot"), "{plan}");
     expect(set.proxy(primary), "EXISTS early late", ":1");
     set.servers[replica].restart();
     set.settle();
@@ -95,7 +90,7 @@ fn a_replica_that_starts_long_after_a_restored_primary_keeps_its_later_writes_in
 
 #[test]
 fn a_running_deployment_is_renamed() {
-    let mut set = Deployment::start(3, DURABLE);
+    let mut set = Deployment::start(3, "");
     expect(set.proxy(0), "SET a 1", "OK");
     set.configure(&["deployment-name", "store"]);
     set.settle();

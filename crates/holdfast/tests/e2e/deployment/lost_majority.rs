@@ -10,7 +10,7 @@ use testkit::{Outcome, Server, TIMEOUT, retry, wait_until};
 const RECOVER: &str = "lossless recover --witnesses-lost --yes";
 pub(super) const CLUSTER: &str = "cluster-enabled yes\ncluster-node-timeout 2000\n\
                                   deployment-shards 3\ndeployment-replicas 1\n\
-                                  appendonly yes\nappendfsync always\nenable-debug-command yes";
+                                  enable-debug-command yes";
 
 /// Sets up to 100 new keys, trying once more after `is_done`. Returns the acknowledged ones.
 fn write_until(port: u16, is_done: impl Fn() -> bool) -> Vec<String> {
@@ -43,11 +43,45 @@ impl Deployment {
     /// Runs a tool on a server until its output, which is returned, has this text.
     #[track_caller]
     pub(super) fn expect_tool(&self, line: &str, index: usize, text: &str) -> String {
+        let awaited = format!("'{text}' in the output of {line}");
+        retry(&awaited, TIMEOUT, || self.try_tool(line, index, text))
+    }
+
+    fn try_tool(&self, line: &str, index: usize, text: &str) -> anyhow::Result<String> {
         let line = format!("{line} 127.0.0.1:{}", self.servers[index].port);
+        let output = Outcome::of(&mut tool(&Vec::from_iter(line.split(' ')))).text();
+        ensure!(output.contains(text), "{output}");
+        Ok(output)
+    }
+
+    /// Runs `holdfast lossless trust` for each running server.
+    pub(super) fn trust_all(&self) {
+        for server in self.servers.iter().filter(|server| query(server.port, "PING").is_ok()) {
+            trust(server.port, ["default", PASSWORD]);
+        }
+    }
+
+    /// Sends a line that replies with OK to a server that may reach no majority.
+    #[track_caller]
+    fn trust_and_expect(&self, port: u16, line: &str) {
+        retry(line, TIMEOUT, || {
+            self.trust_all();
+            query(port, line)
+        });
+    }
+
+    /// Repeats the runbook's first two steps until the output, which is returned, has this text.
+    #[track_caller]
+    pub(super) fn recover(&self, options: &str, index: usize, text: &str) -> String {
+        self.expect_trusted_tool(&format!("{RECOVER}{options}"), index, text)
+    }
+
+    /// A server may begin to doubt its users at any time, so each attempt first trusts them all.
+    #[track_caller]
+    fn expect_trusted_tool(&self, line: &str, index: usize, text: &str) -> String {
         retry(&format!("'{text}' in the output of {line}"), TIMEOUT, || {
-            let output = Outcome::of(&mut tool(&Vec::from_iter(line.split(' ')))).text();
-            ensure!(output.contains(text), "{output}");
-            Ok(output)
+            self.trust_all();
+            self.try_tool(line, index, text)
         })
     }
 
@@ -59,9 +93,9 @@ impl Deployment {
             .iter()
             .map(|server| server.port)
             .filter(|port| query(*port, "PING").is_ok());
-        let (ports, line) = (Vec::from_iter(ports), format!("{RECOVER}{options}"));
+        let ports = Vec::from_iter(ports);
         let (output, keys) = thread::scope(|scope| {
-            let recovery = scope.spawn(|| self.expect_tool(&line, survivor, "is served by"));
+            let recovery = scope.spawn(|| self.recover(options, survivor, "is served by"));
             let write = |port| write_until(port, || recovery.is_finished());
             let keys = thread::scope(|scope| {
                 let writers = Vec::from_iter(ports.iter().map(|port| scope.spawn(|| write(*port))));
@@ -94,7 +128,7 @@ impl Deployment {
     }
 
     fn recover_cluster(&self, survivor: usize) {
-        let plan = self.expect_tool(RECOVER, survivor, "is served by");
+        let plan = self.recover("", survivor, "is served by");
         assert!(plan.contains("has no running server"), "{plan}");
         self.expect_tool("cluster fix --yes", survivor, "Covering slot");
         expect(self.proxy(survivor), "EXISTS a b c", ":2");
@@ -112,7 +146,7 @@ fn a_cluster_that_has_lost_its_only_shard_gives_all_slots_to_one_spare() {
     wait_until("they have joined", || cluster.with_role("spare").len() == 4);
 
     let fix = "cluster fix --yes --fix-with-unreachable-masters";
-    let output = cluster.expect_tool(fix, spares[0], "Covering slot");
+    let output = cluster.expect_trusted_tool(fix, spares[0], "Covering slot");
     let mut owners =
         output.lines().filter_map(|line| line.split_once(" with ")).map(|parts| parts.1);
     let owner = owners.next_back().expect("an owner");
@@ -140,9 +174,9 @@ fn the_only_survivor_is_adopted_beside_empty_replacements() {
 }
 
 #[test]
-fn in_protected_mode_a_recovery_waits_until_every_survivor_is_trusted() {
+fn a_recovery_waits_until_every_survivor_is_trusted() {
     let shape = "cluster-enabled yes\ndeployment-shards 1\ndeployment-replicas 3";
-    let mut cluster = Deployment::start(4, &format!("{shape}\ndeployment-protected-mode yes"));
+    let mut cluster = Deployment::start(4, shape);
     expect(cluster.proxy(0), "SET a 1", "OK");
     let survivors = [cluster.primary(), cluster.with_role("replica")[2]];
     let lost = cluster.kill_all_but(&survivors);
@@ -182,24 +216,29 @@ fn a_replaced_primary_that_is_cut_off_from_the_bus_serves_nothing() {
     cluster.kill_all_but(&[primary, kept]);
     let [old, new] = [primary, kept].map(|index| cluster.servers[index].port);
     expect(old, "INFO", "lossless_serving:0");
-    expect(old, "DEBUG DROP-CLUSTER-PACKET-FILTER -2", "OK");
-    cluster.expect_tool(&format!("{RECOVER} --keep 127.0.0.1:{new}"), kept, "is served by");
+    cluster.trust_and_expect(old, "DEBUG DROP-CLUSTER-PACKET-FILTER -2");
+    cluster.recover(&format!(" --keep 127.0.0.1:{new}"), kept, "is served by");
+    expect(new, "CONFIG SET min-replicas-to-write 0", "OK");
     expect(new, "SET a new", "OK");
     assert!(query(old, "SET a old").is_err());
-    expect(old, "DEBUG DROP-CLUSTER-PACKET-FILTER -1", "OK");
+    cluster.trust_and_expect(old, "DEBUG DROP-CLUSTER-PACKET-FILTER -1");
     expect(old, "ROLE", "slave");
     expect(cluster.proxy(primary), "GET a", "new");
 }
 
 #[test]
 fn a_recovered_survivor_restarts_and_is_not_replaced_by_servers_that_return() {
-    let mut set = Deployment::start(3, "appendonly yes");
+    let mut set = Deployment::start(3, "");
     expect(set.proxy(0), "SET a old", "OK");
     let (old, survivor) = (set.primary(), set.with_role("replica")[0]);
     let port = set.servers[survivor].port;
     expect(port, "CONFIG REWRITE", "OK");
     let others = set.kill_all_but(&[survivor]);
-    set.expect_tool(RECOVER, survivor, "is served by");
+    set.recover("", survivor, "is served by");
+    expect(port, "INFO replication", "min_slaves_good_slaves:0");
+    assert!(query(port, "SET a new").is_err_and(|why| why.to_string().contains("NOREPLICAS")));
+    expect(port, "CONFIG SET min-replicas-to-write 0", "OK");
+    expect(port, "CONFIG REWRITE", "OK");
     expect(set.proxy(survivor), "SET a new", "OK");
     set.servers[survivor].process.signal(Signal::TERM);
     assert!(set.servers[survivor].process.wait().success());
@@ -212,7 +251,7 @@ fn a_recovered_survivor_restarts_and_is_not_replaced_by_servers_that_return() {
     expect(set.proxy(survivor), "GET a", "new");
     let report = set.expect_tool("doctor", old, "superseded");
     assert!(!report.contains("is blocked") && !report.contains("Start the witnesses"), "{report}");
-    set.expect_tool("lossless recover --yes", survivor, "become replicas of");
+    set.expect_trusted_tool("lossless recover --yes", survivor, "become replicas of");
     set.settle();
     set.servers.iter().for_each(|server| expect(server.port, "GET a", "new"));
     let files = set.servers[old].dir.file_names();
@@ -225,7 +264,7 @@ fn a_recovered_server_names_its_former_id_while_it_cannot_save_another_change() 
     let survivor = set.with_role("replica")[0];
     let (id, others) = (set.id(survivor), set.kill_all_but(&[survivor]));
     let (port, former) = (set.servers[survivor].port, &id["deployment_id:".len()..]);
-    set.expect_tool(RECOVER, survivor, "is served by");
+    set.recover("", survivor, "is served by");
     let path = set.servers[survivor].dir.file(&format!("lossless-{port}.conf"));
     // No file can be renamed to a directory.
     wait_until("the directory exists", || {
@@ -263,6 +302,9 @@ fn a_cluster_that_has_lost_a_shard_forms_again_beside_empty_replacements() {
 fn a_new_node_that_only_another_survivor_knows_is_not_given_up() {
     let (cluster, survivors, _) = Deployment::cluster_remnant(0);
     let [seed, other] = [0, 1].map(|index| cluster.servers[survivors[index]].port);
+    for port in [seed, other] {
+        wait_until("it is trusted", || trust(port, ["default", PASSWORD]).contains(TRUSTS));
+    }
     expect(seed, "DEBUG DROP-CLUSTER-PACKET-FILTER -2", "OK");
     let new = cluster.options(cluster.first + 6, "").start();
     let (id, port) = (query(new.port, "CLUSTER MYID").unwrap(), new.port);
@@ -276,12 +318,12 @@ fn a_new_node_that_only_another_survivor_knows_is_not_given_up() {
     expect(other, &format!("CLUSTER FORGET {}", &replica[..40]), "OK");
 
     expect(port, "CONFIG SET requirepass different", "OK");
-    let refusal = cluster.expect_tool(RECOVER, survivors[0], &format!("127.0.0.1:{port}"));
+    let refusal = cluster.recover("", survivors[0], &format!("127.0.0.1:{port}"));
     assert!(refusal.contains("WRONGPASS") && !refusal.contains("is served by"), "{refusal}");
     new.client().lines(&["AUTH different", &format!("CONFIG SET requirepass {PASSWORD}")]);
 
     assert!(!query(seed, "CLUSTER NODES").unwrap().contains(&id));
-    cluster.expect_tool(RECOVER, survivors[0], "is served by");
+    cluster.recover("", survivors[0], "is served by");
     let known = query(other, "CLUSTER NODES").unwrap();
     assert!(known.contains(&id), "{known}");
     assert_eq!(known.trim().lines().count(), 3, "{known}");
@@ -313,7 +355,7 @@ fn a_lost_spare_that_returns_does_not_take_the_survivor_back() {
     let (survivor, spare) = (set.primary(), set.with_role("spare")[0]);
     let id = set.id(survivor);
     set.kill_all_but(&[survivor]);
-    set.expect_tool(RECOVER, survivor, "is served by");
+    set.recover("", survivor, "is served by");
     set.servers[spare].restart();
     set.replace(&[3 - survivor - spare]);
     set.settle();
@@ -324,7 +366,7 @@ fn a_lost_spare_that_returns_does_not_take_the_survivor_back() {
 #[test]
 fn a_surviving_spare_does_not_join_the_lost_servers_when_they_return() {
     let (mut cluster, survivors, lost) = Deployment::cluster_remnant(1);
-    cluster.expect_tool(RECOVER, survivors[0], "is served by");
+    cluster.recover("", survivors[0], "is served by");
     for index in &lost {
         cluster.servers[*index].restart();
     }
@@ -336,13 +378,16 @@ fn a_surviving_spare_does_not_join_the_lost_servers_when_they_return() {
 fn a_user_who_cannot_complete_the_recovery_changes_nothing() {
     let (cluster, survivors, _) = Deployment::cluster_remnant(0);
     let ports = Vec::from_iter(survivors.iter().map(|index| cluster.servers[*index].port));
+    for port in &ports {
+        wait_until("it is trusted", || trust(*port, ["default", PASSWORD]).contains(TRUSTS));
+    }
     let permit = |rules: &str| {
         for port in &ports {
             expect(*port, &format!("ACL SETUSER default {rules}"), "OK");
         }
     };
     permit("+@all -lossless|recover");
-    let output = cluster.expect_tool(RECOVER, survivors[0], "lossless|recover");
+    let output = cluster.recover("", survivors[0], "lossless|recover");
     assert!(output.contains("Nothing was changed"), "{output}");
     permit("+@all");
     cluster.recover_cluster(survivors[0]);
@@ -350,7 +395,7 @@ fn a_user_who_cannot_complete_the_recovery_changes_nothing() {
 
 #[test]
 fn a_stale_server_that_starts_first_waits_for_a_later_copy() {
-    let mut set = Deployment::start(3, "appendonly yes\nappendfsync always");
+    let mut set = Deployment::start(3, "");
     expect(set.proxy(0), "SET a early", "OK");
     set.servers[0].process.kill();
     expect(set.proxy(1), "SET a late", "OK");
@@ -360,6 +405,9 @@ fn a_stale_server_that_starts_first_waits_for_a_later_copy() {
     expect(set.first, "INFO", "No majority of the witnesses");
     assert!(query(set.proxy(0), "SET a stale").is_err());
     set.servers[1].restart();
+    // Its files may be an old snapshot, which only the other in-sync copy could reveal.
+    expect(set.servers[1].port, "INFO", "lossless_uncompared:1");
+    set.servers[2].restart();
     expect(set.proxy(0), "GET a", "late");
 }
 
@@ -369,7 +417,7 @@ fn a_deployment_is_recovered_twice_and_not_while_it_is_healthy() {
     for count in [":1", ":2"] {
         let survivor = set.with_role("replica")[0];
         let lost = set.kill_all_but(&[survivor]);
-        set.expect_tool(RECOVER, survivor, "is served by");
+        set.recover("", survivor, "is served by");
         set.replace(&lost);
         set.settle();
         let id = set.id(survivor);

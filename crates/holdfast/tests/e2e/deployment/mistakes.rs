@@ -58,7 +58,7 @@ impl Deployment {
 
 #[test]
 fn a_replica_set_becomes_a_cluster_by_the_documented_procedure() {
-    let mut deployment = Deployment::start(3, "appendonly yes");
+    let mut deployment = Deployment::start(3, "");
     deployment.populate();
     deployment.load_library(deployment.primary());
     let (backups, seed) = (TestDir::new(), format!("127.0.0.1:{}", deployment.first));
@@ -81,7 +81,7 @@ fn a_replica_set_becomes_a_cluster_by_the_documented_procedure() {
 
 #[test]
 fn a_server_whose_keys_are_in_no_shard_keeps_them_in_a_file() {
-    let mut cluster = Deployment::start(4, &format!("{CLUSTER}\nappendonly yes"));
+    let mut cluster = Deployment::start(4, CLUSTER);
     cluster.populate();
     let index = cluster.with_role("replica")[0];
     let port = cluster.servers[index].port;
@@ -116,7 +116,7 @@ fn a_surplus_replica_becomes_an_empty_spare_without_a_file() {
 
 #[test]
 fn a_witness_may_move_to_the_address_of_a_lost_one() {
-    let mut set = Deployment::start(3, "appendonly yes");
+    let mut set = Deployment::start(3, "");
     expect(set.proxy(0), "SET a 1", "OK");
     let primary = set.primary();
     let [moved, lost] = [(primary + 1) % 3, (primary + 2) % 3];
@@ -141,7 +141,7 @@ fn a_witness_may_move_to_the_address_of_a_lost_one() {
 
 #[test]
 fn a_handover_avoids_the_replica_with_too_little_memory() {
-    let mut set = Deployment::start(3, "appendonly yes");
+    let mut set = Deployment::start(3, "");
     set.populate();
     let primary = set.primary();
     let record =
@@ -163,7 +163,7 @@ fn a_handover_avoids_the_replica_with_too_little_memory() {
 
 #[test]
 fn a_small_server_that_has_to_take_over_keeps_the_keys_and_returns_the_role() {
-    let mut set = Deployment::declare(3, "deployment-replicas 1\nappendonly yes");
+    let mut set = Deployment::declare(3, "deployment-replicas 1");
     for more in ["", "", "deployment-witness-only yes"] {
         set.add(more);
     }

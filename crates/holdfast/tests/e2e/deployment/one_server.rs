@@ -110,7 +110,7 @@ fn scripts_and_cursors_outlast_two_failovers_and_a_replaced_server() {
 #[test]
 fn replicas_evict_the_scripts_that_their_primary_evicts_and_keep_the_others_over_a_restart() {
     for preamble in ["yes", "no"] {
-        let more = format!("appendonly yes\naof-use-rdb-preamble {preamble}\n{PATIENT}");
+        let more = format!("aof-use-rdb-preamble {preamble}\n{PATIENT}");
         let mut set = Deployment::start(3, &more);
         let mut client = connect(set.proxy(0));
         let hot = client.line("EVAL return(redis.sha1hex(ARGV[1])) 0 return(0)");
@@ -269,8 +269,7 @@ fn a_replica_that_is_not_in_sync_refuses_the_reads_of_a_proxy() {
 
 #[test]
 fn a_cluster_proxy_answers_wait_client_himport_and_info() {
-    let more =
-        format!("{TWO_SHARDS}\n{PATIENT}\nappendonly yes\nuser app on >pw ~* +@read +client|info");
+    let more = format!("{TWO_SHARDS}\n{PATIENT}\nuser app on >pw ~* +@read +client|info");
     let cluster = Deployment::start(4, &more);
     expect(cluster.proxy(0), &format!("MSET{}", elements("", " 1")), "OK");
     let mut client = connect(cluster.proxy(0));

@@ -98,7 +98,8 @@ impl Deployment {
 
 #[test]
 fn settings_outlast_a_failover_a_restart_of_all_and_a_replaced_server() {
-    let mut set = Deployment::start(3, "user old on >pw +@all\nappendonly yes\nappendfsync always");
+    let mut set = Deployment::start(3, "user old on >pw +@all");
+    let default_limit = query(set.first, "CONFIG GET maxmemory").unwrap();
     expect(set.proxy(0), "CONFIG SET notify-keyspace-events KEA maxmemory 1gb", "OK");
     expect(set.proxy(1), "ACL SETUSER app on >hidden ~* +@read", "OK");
     expect(set.proxy(2), "ACL DELUSER old", "");
@@ -129,7 +130,7 @@ fn settings_outlast_a_failover_a_restart_of_all_and_a_replaced_server() {
     assert!(!(events + &file.unwrap() + &set.servers[0].dir.log()).contains("hidden"));
     expect(set.proxy(0), "DEPLOYMENT SETTINGS LIST", "directive maxmemory value 1073741824");
     expect(set.proxy(0), "DEPLOYMENT SETTINGS DROP ALL", "");
-    set.expect_everywhere("CONFIG GET maxmemory", "maxmemory 0");
+    set.expect_everywhere("CONFIG GET maxmemory", &default_limit);
     set.expect_everywhere("ACL USERS", "default old");
 }
 
@@ -256,9 +257,10 @@ fn a_removed_server_that_returns_does_not_accept_the_servers_former_password() {
     });
     let mut client = connect(removed.port);
     assert!(client.line("DEPLOYMENT SETTINGS TRUST").contains(NEEDS_CODE));
-    for line in ["KEYS *", "CONFIG SET masterauth a maxmemory 1"] {
+    for line in ["KEYS *", "CONFIG SET masterauth new"] {
         assert!(client.line(line).contains("cannot verify"), "{line}");
     }
+    assert!(trust(removed.port, ["default", PASSWORD]).contains(TRUSTS));
     client.ok("CONFIG SET masterauth new");
     wait_until("it has the new password", || can_read(removed.port, "new"));
     assert!(!can_read(removed.port, PASSWORD));
@@ -266,8 +268,8 @@ fn a_removed_server_that_returns_does_not_accept_the_servers_former_password() {
 }
 
 #[test]
-fn in_protected_mode_a_removed_server_without_peers_does_not_accept_the_former_password() {
-    let mut set = Deployment::start(3, &format!("appendonly yes\nappendfsync always\n{PATIENT}"));
+fn a_removed_server_without_peers_does_not_accept_the_former_password() {
+    let mut set = Deployment::start(3, PATIENT);
     expect(set.proxy(0), "CONFIG SET deployment-protected-mode yes", "OK");
     expect(set.proxy(0), "SET card 4111", "OK");
     let mut removed = set.replace_suspended_replica();
@@ -302,8 +304,8 @@ fn in_protected_mode_a_removed_server_without_peers_does_not_accept_the_former_p
 }
 
 #[test]
-fn in_protected_mode_a_code_is_valid_once_and_the_last_server_can_be_stopped() {
-    let mut set = Deployment::start(3, "appendonly yes\ndeployment-protected-mode yes");
+fn a_code_is_valid_once_and_the_last_server_can_be_stopped() {
+    let mut set = Deployment::start(3, "");
     let port = set.first;
     let path = set.servers[0].dir.file(&format!("trust-{port}.code"));
     let read = || fs::read_to_string(&path).ok()?.lines().next_back().map(String::from);
@@ -338,7 +340,7 @@ fn in_protected_mode_a_code_is_valid_once_and_the_last_server_can_be_stopped() {
 
 #[test]
 fn two_removed_servers_that_return_together_do_not_accept_the_former_password() {
-    let mut set = Deployment::start(3, &format!("appendonly yes\nappendfsync always\n{PATIENT}"));
+    let mut set = Deployment::start(3, PATIENT);
     expect(set.proxy(0), "SET card 4111", "OK");
     let mut removed = [(); 2].map(|()| {
         let mut removed = set.replace_suspended_replica();
@@ -369,8 +371,7 @@ fn two_removed_servers_that_return_together_do_not_accept_the_former_password() 
 #[test]
 fn a_shard_that_was_given_up_and_its_replaced_witnesses_do_not_verify_their_users() {
     const WITNESSES: usize = 3;
-    let directives = format!("{}\ndeployment-protected-mode yes", super::lost_majority::CLUSTER);
-    let mut cluster = Deployment::declare(9, &directives);
+    let mut cluster = Deployment::declare(9, super::lost_majority::CLUSTER);
     for index in 0..9 {
         cluster.add(if index < WITNESSES { "deployment-witness-only yes" } else { "" });
     }
@@ -411,11 +412,11 @@ fn a_shard_that_was_given_up_and_its_replaced_witnesses_do_not_verify_their_user
 
 #[test]
 fn servers_that_were_given_up_are_superseded_although_the_password_has_changed() {
-    let mut set = Deployment::start(3, "appendonly yes\nappendfsync always");
+    let mut set = Deployment::start(3, "");
     expect(set.proxy(0), "SET card 4111", "OK");
     let survivor = set.with_role("replica")[0];
     let lost = set.kill_all_but(&[survivor]);
-    set.expect_tool("lossless recover --witnesses-lost --yes", survivor, "is served by");
+    set.recover("", survivor, "is served by");
     expect(set.servers[survivor].port, "CONFIG SET requirepass new", "OK");
     for index in &lost {
         set.servers[*index].respawn().unwrap();
@@ -434,13 +435,14 @@ fn servers_that_were_given_up_are_superseded_although_the_password_has_changed()
 
 #[test]
 fn a_peer_with_a_mistyped_password_does_not_stop_the_others() {
-    let set = Deployment::start(3, &format!("deployment-protected-mode yes\n{PATIENT}"));
+    let mut set = Deployment::start(3, PATIENT);
     let (primary, wrong) = (set.primary(), set.with_role("replica")[0]);
     let port = set.servers[primary].port;
-    connect(set.servers[wrong].port).lines(&[
-        &format!("CONFIG SET masterauth {PASSWORD} requirepass typo"),
-        "CLIENT KILL TYPE normal",
-    ]);
+    set.stop(&[wrong]);
+    let path = set.servers[wrong].config_file();
+    let typo = format!("\nmasterauth {PASSWORD}\nrequirepass typo\n");
+    fs::write(&path, fs::read_to_string(&path).unwrap() + &typo).unwrap();
+    set.servers[wrong].respawn().unwrap();
     expect(port, "INFO deployment", "rejects this server's credentials");
     // A revocation takes longer than the primary trusts its users without a comparison.
     expect(set.proxy(primary), "ACL SETUSER app on >pw", "OK");
@@ -477,7 +479,7 @@ fn a_recovery_by_another_user_needs_access_to_the_servers_host() {
 
 #[test]
 fn a_change_without_a_majority_is_refused_and_changes_nothing() {
-    let mut set = Deployment::start(3, "");
+    let mut set = Deployment::start(3, "maxmemory 0");
     let primary = set.primary();
     let mut client = connect(set.servers[primary].port);
     client.ok("DEPLOYMENT PROXIED");

@@ -20,7 +20,13 @@ fn user(name: &str) -> Key {
 }
 
 fn entry(value: Option<&[u8]>, version: Version) -> Entry {
-    Entry { value: value.map(Vec::from), version, replaced: 0, replaced_here: Some(0) }
+    Entry {
+        value: value.map(Vec::from),
+        version,
+        replaced: 0,
+        replaced_here: Some(0),
+        is_overruled: false,
+    }
 }
 
 impl Servers {

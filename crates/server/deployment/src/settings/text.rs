@@ -70,6 +70,14 @@ impl fmt::Display for Stamp {
 }
 
 impl Key {
+    fn parse(kind: &str, name: &str) -> Option<Self> {
+        if kind.eq_ignore_ascii_case("user") {
+            Some(Key::User(text(name)?))
+        } else {
+            String::from_utf8(text(name)?).ok().map(Key::Directive)
+        }
+    }
+
     /// `directive` or `user`.
     pub fn kind(&self) -> &'static str {
         match self {
@@ -111,17 +119,21 @@ impl Settings {
         match (keyword, &rest.split_whitespace().collect::<Vec<_>>()[..]) {
             ("version", _) => self.stamp = Stamp::parse(rest)?,
             ("hash-seed", [seed]) => self.hash_seed = String::from_utf8(text(seed)?).ok()?,
+            ("overruled", &[kind, name]) => {
+                self.entries.get_mut(&Key::parse(kind, name)?)?.is_overruled = true;
+            }
+            ("values", [stated]) if hexadecimal(stated)? != u64::from(self.values_checksum()) => {
+                return None;
+            }
             ("directive" | "user", &[name, version, replaced, replaced_here, value]) => {
-                let key = match keyword {
-                    "user" => Key::User(text(name)?),
-                    _ => Key::Directive(String::from_utf8(text(name)?).ok()?),
-                };
+                let key = Key::parse(keyword, name)?;
                 let is_deleted = value.eq_ignore_ascii_case(DELETED);
                 let entry = Entry {
                     value: if is_deleted { None } else { Some(text(value)?) },
                     version: Version::parse(version)?,
                     replaced: hexadecimal(replaced)?,
                     replaced_here: Some(hexadecimal(replaced_here)?),
+                    is_overruled: false,
                 };
                 self.entries.insert(key, entry);
             }
@@ -130,18 +142,32 @@ impl Settings {
         }
         Some(())
     }
+
+    /// The file's own checksum ignores case, but the case of a name or a value matters.
+    fn values_checksum(&self) -> u32 {
+        let values = self
+            .entries
+            .iter()
+            .flat_map(|(key, entry)| [key.name(), entry.value.as_deref().unwrap_or_default()]);
+        entries::exact_checksum([self.hash_seed.as_bytes()].into_iter().chain(values))
+    }
 }
 
 impl fmt::Display for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "hash-seed ={}", escape(self.hash_seed.as_bytes()))?;
-        for (key, Entry { value, version, replaced, replaced_here }) in &self.entries {
+        for (key, Entry { value, version, replaced, replaced_here, is_overruled }) in &self.entries
+        {
             let (kind, name) = (key.kind(), escape(key.name()));
             let here = replaced_here.unwrap_or(*replaced);
             let value =
                 value.as_ref().map_or(DELETED.into(), |value| format!("={}", escape(value)));
             writeln!(f, "{kind} ={name} {version} {replaced:x} {here:x} {value}")?;
+            if *is_overruled {
+                writeln!(f, "overruled {kind} ={name}")?;
+            }
         }
+        writeln!(f, "values {:08x}", self.values_checksum())?;
         writeln!(f, "version {}", self.stamp)
     }
 }

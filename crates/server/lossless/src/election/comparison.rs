@@ -25,8 +25,8 @@ pub(super) enum Comparison {
 }
 
 impl Comparison {
-    /// Compares by the `answers` of the witnesses. `may_wait`: absent members may still arrive, and
-    /// no operator has chosen this copy.
+    /// Compares by the `answers` of the witnesses. `may_wait`: no operator has chosen this copy.
+    /// The wait for an absent member has no limit, because a late host looks like a lost one.
     pub(super) fn of(
         record: &Record,
         answers: &[&Answer],

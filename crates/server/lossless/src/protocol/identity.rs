@@ -34,7 +34,7 @@ impl Protocol {
             copy,
             state: if is_damaged { CopyState::Unelectable } else { CopyState::Loading },
             position: Position::default(),
-            is_unconfirmed: true,
+            compares: true,
             wants_successor: false,
         });
         self.update_contacts(now);
@@ -56,10 +56,9 @@ impl Protocol {
             self.confirmation = Confirmation::Confirmed;
         }
         let mut others = self.views.answers().flat_map(|answer| answer.others());
-        let is_alone = self.is_unconfirmed()
+        self.is_alone = self.is_unconfirmed()
             && self.has_witness_majority(now)
             && !others.any(|other| record.lists(other.copy));
-        self.alone_since = is_alone.then(|| self.alone_since.unwrap_or(now));
         let can_stand = facts.acknowledged.is_some() && !facts.disk.is_blocking();
         let is_preparing = self.confirmation == Confirmation::Missing
             && now.since(*self.loaded_at.get_or_insert(now)) < PREPARATION_TIME;
@@ -78,7 +77,7 @@ impl Protocol {
             copy: facts.copy,
             state,
             position: Position { offset: facts.last_write.min(position.offset), ..position },
-            is_unconfirmed: self.is_unconfirmed(),
+            compares: self.is_unconfirmed() || self.needs_sibling(facts),
             wants_successor: self.wants_successor(),
         });
     }
@@ -111,7 +110,7 @@ impl Protocol {
 
     /// Whether the copy comes from files, and no other in-sync copy is running.
     pub fn is_alone(&self) -> bool {
-        self.alone_since.is_some()
+        self.is_alone
     }
 
     /// Whether a witness suspects that this process has started from a running server's files.

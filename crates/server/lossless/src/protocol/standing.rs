@@ -3,6 +3,7 @@
 use super::{ELECTION_TIME, Event, MAX_AGE, Protocol, RANK_DELAY};
 use crate::election::Motive;
 use crate::facts::{Facts, Role};
+use crate::presence::{CopyState, Presence};
 use crate::record::Record;
 use crate::rule::Rule;
 use crate::views::Answer;
@@ -10,6 +11,8 @@ use machine::{Instant, Span};
 
 /// The time that a cluster or Sentinels get to replace a primary whose process has exited.
 const HEAD_START: Span = Span::millis(400);
+/// The time in which the replicas learn each other's final offsets, after the lease has lapsed.
+const COMPARISON_TIME: Span = Span::millis(25);
 
 impl Protocol {
     /// Follows the record, and stands for election when the shard needs this copy.
@@ -138,7 +141,34 @@ impl Protocol {
             false if is_linked || facts.is_managed && !facts.is_clustered => Span(0),
             false => HEAD_START,
         };
-        Some(self.lapsed_since? + rank_delay(rank, head_start))
+        let stands_at = self.lapsed_since? + rank_delay(rank, head_start);
+        if !self.needs_sibling(facts) {
+            return Some(stands_at);
+        }
+        let is_ahead = |other: &Presence| {
+            other.state == CopyState::Electable
+                && record.lists(other.copy)
+                && other.position > facts.position(record.shard)
+        };
+        let is_behind = self.views.answers().flat_map(Answer::others).any(is_ahead);
+        let yields = is_behind && Rule::Furthest.applies();
+        Some(
+            stands_at
+                + if yields { rank_delay(record.members.len(), Span(0)) } else { COMPARISON_TIME },
+        )
+    }
+
+    /// Whether this replica would need another one to acknowledge writes after its election. One
+    /// that is ahead of it would first need a full resync.
+    pub(super) fn needs_sibling(&self, facts: &Facts<'_>) -> bool {
+        let has_sibling = self.record.as_ref().is_some_and(|record| record.members.len() > 2);
+        has_sibling && facts.min_replicas > 0 && matches!(facts.role, Role::Replica { .. })
+    }
+
+    /// Whether the replicas are exchanging their final offsets.
+    pub(super) fn compares_siblings(&self, facts: &Facts<'_>, now: Instant) -> bool {
+        let has_just_lapsed = self.lapsed_since.is_some_and(|at| now.since(at) < COMPARISON_TIME);
+        has_just_lapsed && self.needs_sibling(facts)
     }
 }
 

@@ -40,6 +40,8 @@ pub(crate) struct LimitContext<'n> {
     pub(crate) end: u64,
     /// The most bytes that the backlog offers to a partial resync.
     pub(crate) backlog_limit: u64,
+    /// The bytes of the replication stream that do not count towards a replica's limits.
+    pub(crate) exempt_bytes: u64,
 }
 
 impl LimitContext<'_> {
@@ -81,11 +83,14 @@ impl LimitContext<'_> {
     fn output(&self, conn: ConnId, kind: ClientType, out: &Out) -> u64 {
         let queued = out.queued(conn) as u64;
         match self.replica_links.replicas().get(conn) {
-            Some(replica) if kind == ClientType::Replica => match replica.stage {
-                ReplicaState::Online => queued + self.end.saturating_sub(replica.offset),
-                _ if replica.needs_stream() => self.end.saturating_sub(replica.offset),
-                _ => 0,
-            },
+            Some(replica) if kind == ClientType::Replica => {
+                let unsent = match replica.stage {
+                    ReplicaState::Online => queued + self.end.saturating_sub(replica.offset),
+                    _ if replica.needs_stream() => self.end.saturating_sub(replica.offset),
+                    _ => 0,
+                };
+                unsent.saturating_sub(self.exempt_bytes)
+            }
             _ => counted(queued),
         }
     }

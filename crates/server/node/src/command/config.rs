@@ -88,6 +88,10 @@ impl Node {
                 ));
             }
         }
+        // `deployment-name` turns the AOF on too.
+        if loading && config.aof.on != self.config.aof.on {
+            return Err(LOADING.into());
+        }
         Ok((config, changes))
     }
 

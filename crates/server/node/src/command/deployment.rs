@@ -186,6 +186,10 @@ impl Node {
                     Level::Notice,
                     format_args!("Joined the deployment '{name}' ({deployment})"),
                 );
+                // The nodes of a new cluster have no slots, and so no clients.
+                let has_keys_to_serve =
+                    self.clustering.as_ref().is_none_or(ClusterState::holds_slots);
+                self.member.set_adopted(self.serves_until_adopted() && has_keys_to_serve);
                 self.lossless.set_membership(Some(membership));
                 self.shared.change(deployment::Settings::forget_versions);
                 self.verification.set_trusted(false);

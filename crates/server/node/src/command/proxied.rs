@@ -1,5 +1,5 @@
 //! The commands with which a deployment behaves as one server: DEPLOYMENT PROXIED, ROUTE, LOGIN,
-//! MERGE and SETTINGS, and CONFIG SET and ACL on a proxy port.
+//! MERGE and SETTINGS, CONFIG SET on a proxy port, and changes of users on any port.
 
 use crate::node::Node;
 use crate::request::RequestContext;
@@ -22,6 +22,15 @@ const LOAD_IS_LOCAL: &str = "ERR ACL LOAD reads the file of one server. Send it 
 
 fn is_tunnel_request(words: &[&[u8]]) -> bool {
     matches!(words, [option] if option.eq_ignore_ascii_case(TUNNEL.as_bytes()))
+}
+
+fn changes_users(id: CommandId, args: &[&[u8]]) -> bool {
+    match id {
+        CommandId::ConfigSet => {
+            args.iter().skip(2).step_by(2).any(|name| name.eq_ignore_ascii_case(b"requirepass"))
+        }
+        _ => matches!(id, CommandId::AclSetuser | CommandId::AclDeluser),
+    }
 }
 
 impl Node {
@@ -241,7 +250,7 @@ impl Node {
         Ok(())
     }
 
-    /// Runs a command that a proxy port applies to the whole deployment. Returns whether it is one.
+    /// Runs a command that applies to the whole deployment. Returns whether it is one.
     pub(super) fn run_for_deployment(
         &mut self,
         id: CommandId,
@@ -251,7 +260,12 @@ impl Node {
     ) -> bool {
         use CommandId::{AclDeluser, AclLoad, AclSave, AclSetuser, ConfigSet};
         let is_setting = matches!(id, ConfigSet | AclSetuser | AclDeluser | AclLoad | AclSave);
-        if !is_setting || !session.modes.is_proxied {
+        if !is_setting {
+            return false;
+        }
+        // An operator who repairs a server without its peers cannot wait for a majority.
+        let is_on_its_own = self.verification.is_trusted() || self.is_own_witness();
+        if !session.modes.is_proxied && (is_on_its_own || !changes_users(id, args)) {
             return false;
         }
         let edit = match id {

@@ -29,8 +29,6 @@ pub struct Deployment {
     pub is_witness_only: bool,
     /// `deployment-paused`.
     pub is_paused: bool,
-    /// `deployment-protected-mode`.
-    pub is_protected: bool,
 }
 
 impl Default for Deployment {
@@ -44,7 +42,6 @@ impl Default for Deployment {
             replace_after: 60,
             is_witness_only: false,
             is_paused: false,
-            is_protected: false,
         }
     }
 }

@@ -217,6 +217,7 @@ impl Reader {
         if let Some(points) = self.save {
             self.config.save = String::from_utf8_lossy(&points.join(&b' ')).into_owned();
         }
+        self.config.apply_deployment_defaults();
         if self.config.cluster.enabled && !self.config.replicaof.is_empty() {
             return Err(format!(
                 "{}replicaof directive not allowed in cluster mode\n\

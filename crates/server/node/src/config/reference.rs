@@ -6,7 +6,7 @@ const INTRODUCTION: &str = include_str!("reference_introduction.txt");
 /// One line per supported directive: `name | unit or syntax | description`.
 const DESCRIPTIONS: &str = include_str!("descriptions.txt");
 /// The directives that neither Redis nor Valkey has.
-const HOLDFAST_ONLY: [&str; 25] = [
+const HOLDFAST_ONLY: [&str; 24] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
@@ -14,7 +14,6 @@ const HOLDFAST_ONLY: [&str; 25] = [
     "deployment-name",
     "deployment-paused",
     "deployment-peers",
-    "deployment-protected-mode",
     "deployment-replace-after",
     "deployment-replicas",
     "deployment-shards",

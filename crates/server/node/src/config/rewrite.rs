@@ -36,9 +36,7 @@ pub fn rewrite(config: &Config, text: &[u8], extent: Extent) -> Vec<u8> {
         }
     }
     for row in rows().filter(|row| !written.contains(&row.name)) {
-        let is_unprotected = row.name == "protected-mode" && config.process.source.is_unprotected;
-        let default = if is_unprotected { "no" } else { row.default };
-        if extent == Extent::Set && config.to_write(row) == default.as_bytes() {
+        if extent == Extent::Set && is_implied(config, row) {
             continue;
         }
         if !signed {
@@ -54,6 +52,16 @@ pub fn rewrite(config: &Config, text: &[u8], extent: Extent) -> Vec<u8> {
     kept.extend(users);
     kept.push(Vec::new());
     kept.join(&b'\n')
+}
+
+/// Whether a directive needs no line, because the server would have its value without one.
+fn is_implied(config: &Config, directive: &Directive) -> bool {
+    if directive.name == "protected-mode" && config.process.source.is_unprotected {
+        return config.to_write(directive) == b"no";
+    }
+    // A stated value must stay when the default changes, as it does on a larger host.
+    !config.overrides_deployment_default(directive.name)
+        && config.to_write(directive) == config.default_value(directive)
 }
 
 /// The directive that a line sets; `None` for comments and lines such as `include`.

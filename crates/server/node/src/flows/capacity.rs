@@ -2,6 +2,7 @@
 //!
 //! A primary prefers a successor that has [enough memory](MemoryUse). If a member of a deployment
 //! becomes the primary without that, it keeps the keys until the manager has moved the role on.
+//! The default limit of a deployment never evicts the keys that a primary has begun with.
 
 use crate::node::Node;
 use lossless::MemoryUse;
@@ -55,28 +56,36 @@ impl Node {
         self.memory.set_counted(bytes);
     }
 
-    /// Raises the limit of a member that starts to be a primary with far more data than it allows.
+    /// Raises the limit of a server that starts to be a deployment's primary, and has more data
+    /// than the limit allows.
     pub(super) fn protect_inherited_keys(&mut self, out: &mut Out) {
-        if !self.is_member() || self.config.memory.limit == 0 {
+        let is_default = self.config.has_deployment_default("maxmemory");
+        if !(self.is_member() || is_default) || self.config.memory.limit == 0 {
             return;
         }
         self.count_memory(out);
         let MemoryUse { used, limit } = self.memory_use();
         if is_far_above(used, limit) {
             self.memory.set_raised_limit(used + used / SLACK_DIVISOR);
+            let advice = if is_default {
+                "Keeping the keys, because that limit is only a default. Set maxmemory, or give \
+                 the server more memory."
+            } else {
+                "Keeping the keys while another copy of the shard may have a higher limit. Give \
+                 all servers the same maxmemory."
+            };
             out.log(
                 Level::Warning,
-                format_args!(
-                    "maxmemory is {limit} bytes, and this primary has {used}. Keeping the keys \
-                     while another copy of the shard may have a higher limit. Give all servers the \
-                     same maxmemory."
-                ),
+                format_args!("maxmemory is {limit} bytes, and this primary has {used}. {advice}"),
             );
+        } else if is_default && used > limit {
+            // With room for new writes, a full cache would grow at each failover.
+            self.memory.set_raised_limit(used);
         }
     }
 
     /// Whether a copy with a higher limit may still take over. If all have the lower limit, the
-    /// operator wants it.
+    /// operator wants it, unless it is the default.
     fn needs_raised_limit(&self) -> bool {
         let own = self.memory_use();
         let replicas = self.replica_links.replicas().iter().map(|(_, replica)| replica);
@@ -85,6 +94,8 @@ impl Node {
         let is_copy_missing = (online.len() as u64) < self.config.deployment.replicas;
         self.role.is_primary()
             && own.used > own.limit
-            && (is_copy_missing || online.iter().any(|copy| own.fits_better_in(copy.max_memory)))
+            && (self.config.has_deployment_default("maxmemory")
+                || is_copy_missing
+                || online.iter().any(|copy| own.fits_better_in(copy.max_memory)))
     }
 }

@@ -36,6 +36,10 @@ impl Node {
         self.evict_clients(out);
         if changed {
             self.memory.set_raised_limit(0);
+            // A running server that is adopted gets its first limit.
+            if self.config.has_deployment_default("maxmemory") && self.role.is_primary() {
+                self.protect_inherited_keys(out);
+            }
         }
         let memory = &self.config.memory;
         let counters = &mut self.data.counters;
@@ -202,6 +206,7 @@ impl Node {
             config: &self.config,
             end: self.stream.end(),
             backlog_limit: self.stream.backlog().map_or(0, replication::Backlog::extended_limit),
+            exempt_bytes: self.held.exempt_bytes(self.stream.end(), self.turn_began),
         };
         (&mut self.limits, clients)
     }

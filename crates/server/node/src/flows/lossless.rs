@@ -12,7 +12,7 @@ use crate::node::Node;
 use crate::request::{Call, RequestContext};
 use authority::commit::migration::InSyncSet;
 use authority::mode::{Requirement, Supersession};
-use lossless::Tenure;
+use lossless::{Record, Tenure};
 use machine::{Instant, Level, Now, Out, Span};
 use session::Session;
 use wire::command::Command;
@@ -46,9 +46,38 @@ impl Node {
         reason
     }
 
-    /// `min-replicas-to-write`, which `min-replicas-max-lag 0` disables.
+    /// `min-replicas-to-write`, which `min-replicas-max-lag 0` disables. A deployment's default
+    /// does not stop the clients of an adopted primary while its first replica syncs.
     pub(crate) fn min_replicas(&self) -> usize {
-        if self.config.repl.max_lag == 0 { 0 } else { self.config.repl.min_replicas as usize }
+        let record = self.lossless.protocol().record();
+        let awaits_first_replica = !self.is_member()
+            || self.member.is_adopted() && record.is_none_or(Record::has_only_had_founder);
+        if self.config.repl.max_lag == 0 || awaits_first_replica && self.has_default_min_replicas()
+        {
+            0
+        } else {
+            self.config.repl.min_replicas as usize
+        }
+    }
+
+    /// The number of replicas without which a write gets NOREPLICAS. A server of a deployment that
+    /// is not serving has a more useful error for the client.
+    pub(crate) fn replicas_to_admit_writes(&self) -> usize {
+        let is_serving = self.is_member() && self.lossless.is_serving();
+        if is_serving || !self.has_default_min_replicas() { self.min_replicas() } else { 0 }
+    }
+
+    /// Whether a write that lacks a replica gets CLUSTERDOWN, after which clients and proxies
+    /// retry. Right after a failover, a replica is likely to join soon.
+    pub(crate) fn expects_replica(&self) -> bool {
+        self.replica_links.lacks_replicas()
+            && self.clustering.is_some()
+            && self.has_default_min_replicas()
+            && self.retirements.expects_failover(self.turn_began)
+    }
+
+    fn has_default_min_replicas(&self) -> bool {
+        self.config.has_deployment_default("min-replicas-to-write")
     }
 
     /// Makes the reply at `start` wait until the data that it shows is committed. If commits have

@@ -69,11 +69,14 @@ impl Node {
         String::from_utf8_lossy(&commands).into_owned()
     }
 
-    /// Sends all scripts over a new link to the target of a slot migration.
+    /// Sends all scripts over a new link to the target of a slot migration, and the function
+    /// libraries whenever they have changed.
     pub(super) fn export_scripts(&mut self, now: Now) {
         let is_shared = self.shares_settings(now);
         let sender = self.slot_export.as_mut().and_then(|export| export.sender_mut());
-        if let Some(sender) = sender.filter(|sender| is_shared && !sender.forwards_notes()) {
+        let Some(sender) = sender.filter(|_| is_shared) else { return };
+        sender.forward_libraries(&self.data.keyspace.functions);
+        if !sender.forwards_notes() {
             sender.begin_notes();
             for note in self.scripting.notes() {
                 sender.forward_note(&note.to_text());

@@ -14,6 +14,8 @@ use store::table::Hash;
 const MAX_BYTES: u64 = 32 << 20;
 /// A batch that has waited for this long is unlikely to be committed soon.
 const STUCK: Span = Span::secs(2);
+/// How long a reader of the replication stream may take for the largest burst of writes.
+const BURST_TIME: Span = Span::secs(60);
 
 /// The replies that wait for uncommitted batches.
 pub(crate) struct HeldReplies {
@@ -28,6 +30,8 @@ pub(crate) struct HeldReplies {
     readers: Vec<ConnId>,
     /// The replication offset at the end of the last iteration.
     end: u64,
+    /// The most bytes that were recently uncommitted at once, and when.
+    burst: (u64, Instant),
     is_stuck: bool,
     pressure: Backpressure,
 }
@@ -43,6 +47,7 @@ impl Default for HeldReplies {
             history_note: 0,
             readers: Vec::new(),
             end: 0,
+            burst: (0, Instant(0)),
             is_stuck: false,
             pressure: Backpressure::new(Awaited::HeldReplies, MAX_BYTES, warning),
         }
@@ -187,6 +192,20 @@ impl HeldReplies {
             self.batches.retain(written);
         }
         self.batches.close(end, now);
+        if self.batches.bytes() >= self.recent_burst(now) {
+            self.burst = (self.batches.bytes(), now);
+        }
+    }
+
+    /// The bytes before replication offset `end` that do not count towards a replica's output
+    /// limit. The backpressure bounds them, and their clients wait until the replicas have them.
+    pub(crate) fn exempt_bytes(&self, end: u64, now: Instant) -> u64 {
+        if self.is_on { self.recent_burst(now) + end.saturating_sub(self.end) } else { 0 }
+    }
+
+    fn recent_burst(&self, now: Instant) -> u64 {
+        let (bytes, at) = self.burst;
+        if now.since(at) < BURST_TIME { bytes } else { 0 }
     }
 
     /// Releases the batches up to the committed offset. `may_write`: the in-sync set is large

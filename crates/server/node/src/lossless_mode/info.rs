@@ -3,10 +3,13 @@
 use super::{HeldReplies, LosslessMode};
 use authority::mode::Supersession;
 use cluster::NodeId;
-use lossless::{ARRIVAL_TIME, Address, DataTerm, Member, Record, Sickness, Tenure, WitnessState};
+use lossless::{Address, DataTerm, Member, Record, Sickness, Tenure, WitnessState};
 use machine::{Instant, Level, Out};
 use std::fmt::Display;
 
+const UNCOMPARED: &str = "This node has started from its files, and waits for another in-sync \
+    copy, which may have later writes. Start the other servers. If they are lost, run holdfast \
+    lossless recover";
 const WITNESSES_CHANGED: &str = "The shard has other witnesses by now, and no majority of those \
     answers. Start them, or stop this server if it has been replaced";
 
@@ -96,6 +99,9 @@ impl LosslessMode {
         }
         line("lossless_copy", &self.copy.id());
         line("lossless_in_sync", &u8::from(self.is_in_sync()));
+        if self.protocol.is_alone() && self.is_in_sync() && !self.is_serving() {
+            line("lossless_uncompared", &1);
+        }
         line("lossless_serving", &u8::from(cx.is_primary && self.is_serving()));
         line("lossless_durable", &u8::from(self.copy.is_durable()));
         line("lossless_saved", &u8::from(cx.is_saved));
@@ -228,11 +234,7 @@ impl LosslessMode {
             let members = addresses(&record.members);
             Some(("lost", format!("No copy of the in-sync set ({members}) is serving. {RECOVER}")))
         } else if self.protocol.is_alone() && self.is_in_sync() {
-            blocked(&format!(
-                "This node has started from its files, and waits up to {} s for another in-sync \
-                 copy, which may have later writes. Start the other servers",
-                ARRIVAL_TIME.as_millis() / 1000
-            ))
+            blocked(UNCOMPARED)
         } else if cx.is_primary {
             blocked("The witnesses have not confirmed this node as the primary")
         } else if self.upstream.is_asynchronous() {

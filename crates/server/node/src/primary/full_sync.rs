@@ -93,7 +93,7 @@ impl ReplicaLinks {
         let enough = max_replicas > 0 && waiting.len() as u64 >= max_replicas
             || waiting.iter().any(|conn| self.is_recovering_primary(*conn))
             // Clients cannot write before there is another replica.
-            || self.lacks_replicas(repl);
+            || self.lacks_replicas();
         let asked = waiting
             .iter()
             .filter_map(|conn| self.replica(*conn))

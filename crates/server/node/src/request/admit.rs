@@ -135,8 +135,7 @@ impl Node {
         GateReasons {
             aof_failed: self.files.aof().write_error().is_some(),
             misconf: self.files.is_misconfigured(&self.config),
-            too_few_replicas: self.role.is_primary()
-                && self.replica_links.lacks_replicas(&self.config.repl),
+            too_few_replicas: self.role.is_primary() && self.replica_links.lacks_replicas(),
             standby: self.config.clients.standby,
             diverged: self.stream.has_diverged(),
             readonly: self.role.is_replicating()
@@ -173,6 +172,8 @@ const MISCONF: &str = "MISCONF Redis is configured to save RDB snapshots, but it
 /// The prefix of the error for a failed AOF write. The cause is appended.
 pub(crate) const AOF_WRITE_ERROR: &str = "MISCONF Errors writing to the AOF file: ";
 
+pub(super) const NOREPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
+
 const STANDBY: &str = "READONLY This server is a standby, to which only holdfast mirror writes.";
 
 const DIVERGED: &str =
@@ -188,11 +189,7 @@ const GATES: [Gate; 16] = [
     // Health checks and Sentinels only send PING.
     (gate::HEALTHY, |reasons| reasons.aof_failed && !reasons.misconf, AofWrite),
     (gate::HEALTHY, |_| true, Fixed(MISCONF)),
-    (
-        gate::WRITE,
-        |reasons| reasons.too_few_replicas,
-        Fixed("NOREPLICAS Not enough good replicas to write."),
-    ),
+    (gate::WRITE, |reasons| reasons.too_few_replicas, Fixed(NOREPLICAS)),
     (
         gate::WRITE,
         |reasons| reasons.readonly,

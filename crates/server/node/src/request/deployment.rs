@@ -5,6 +5,7 @@ use super::admit::CommandRejection;
 use super::{Call, RequestContext};
 use crate::node::Node;
 use crate::shared_settings::is_own_user;
+use deployment::Report;
 use machine::{Level, Now, Out};
 use session::acl::DEFAULT_USER;
 use session::{Awaited, Session, gate};
@@ -17,14 +18,6 @@ use wire::slot::SLOTS;
 
 /// The length of the code for DEPLOYMENT SETTINGS TRUST, in hexadecimal digits.
 const TRUST_CODE_DIGITS: usize = 32;
-/// The directives with which a server authenticates to its peers.
-const CREDENTIALS: [&str; 5] = [
-    "requirepass",
-    "masteruser",
-    "masterauth",
-    "lossless-witness-user",
-    "lossless-witness-password",
-];
 
 /// The user as which a request authenticates, and its password, if it does.
 pub(crate) fn credentials<'a>(id: CommandId, args: &[&'a [u8]]) -> Option<[&'a [u8]; 2]> {
@@ -61,16 +54,10 @@ fn is_discovery(spec: &Command) -> bool {
         || spec.group == Group::Sentinel && spec.id != Id::SentinelFailover
 }
 
-/// Whether a request does no more than correct this server's credentials, or stop this server.
-fn is_repair(spec: &Command, args: &[&[u8]]) -> bool {
-    let is_credential = |name: &&[u8]| {
-        let directive = str::from_utf8(name).ok().and_then(crate::config::find);
-        directive.is_some_and(|directive| CREDENTIALS.contains(&directive.name))
-    };
-    match spec.id {
-        CommandId::ConfigSet => args.iter().skip(2).step_by(2).all(is_credential),
-        id => matches!(id, CommandId::ConfigRewrite | CommandId::Shutdown),
-    }
+/// Whether a command inspects or ends a script that makes the server reply with BUSY.
+fn is_script_remedy(spec: &Command) -> bool {
+    use CommandId as Id;
+    matches!(spec.id, Id::ScriptKill | Id::FunctionKill | Id::FunctionStats | Id::Shutdown)
 }
 
 /// Whether a request is DEPLOYMENT SETTINGS TRUST.
@@ -122,22 +109,20 @@ impl Node {
         self.is_member() && self.manager.rejected_by().is_some()
     }
 
-    /// Whether `deployment-protected-mode` applies. An empty spare that is no witness has nothing
-    /// to protect, and has to obey the manager before it can verify its users. An empty primary is
-    /// protected, or the protection would begin in the middle of its first transaction.
+    /// Whether this server doubts the servers' own user too. An empty spare that is no witness has
+    /// nothing to protect, and has to obey the manager before it can verify its users. An empty
+    /// primary is protected, or the protection would begin in the middle of its first transaction.
     fn is_protected(&self) -> bool {
         let may_be_in_shard = self.lossless.is_enrolled() || self.lossless.is_reading();
         let may_be_witness = self.witness.has_replicated_shard() || self.witness.is_reading();
-        self.config.deployment.is_protected
-            && self.may_be_member()
+        self.may_be_member()
             && (may_be_in_shard
                 || may_be_witness
                 || self.data.has_data()
                 || self.files.is_loading())
     }
 
-    /// Whether the session's user may have been revoked without this server's knowledge. The
-    /// servers' own user has to recover from the loss of a majority, so it is usually exempt.
+    /// Whether the session's user may have been revoked without this server's knowledge.
     pub(crate) fn doubts(&self, session: &Session, now: Now) -> bool {
         session.closed_gates & gate::VERIFIED != 0
             && (!session.modes.is_own_user || self.is_rejected_member() || self.is_protected())
@@ -154,12 +139,27 @@ impl Node {
     ) -> bool {
         // Only a removed server can have a revoked password of this user, and it should be stopped.
         let may_stop = is_safe_shutdown(spec, args, self.config.is_persistent());
-        let may_repair = !self.is_protected() && is_repair(spec, args);
+        let may_leave = spec.id == CommandId::LosslessForget && self.is_being_dissolved();
         let is_allowed = is_diagnostic(spec, args)
             || is_discovery(spec) && !self.shared.may_override_users()
-            || session.modes.is_own_user && (may_stop || may_repair)
+            || session.modes.is_own_user && (may_stop || may_leave)
+            // The server cannot verify its users before the script has ended.
+            || self.scripting.paused().is_some() && is_script_remedy(spec)
             || is_trust(spec, args);
         !is_allowed
+    }
+
+    /// Whether the operator has paused the deployment, and is taking its servers out one by one.
+    /// The last ones have no majority, but a peer that has left still accepts their credentials.
+    fn is_being_dissolved(&self) -> bool {
+        let own = &self.config.deployment;
+        let has_left = |peer: &Report| {
+            peer.name == own.name
+                && peer.is_paused
+                && peer.deployment.is_none()
+                && !peer.is_starting
+        };
+        own.is_paused && self.manager.reports().any(|(_, peer)| has_left(peer))
     }
 
     /// Runs DEPLOYMENT SETTINGS TRUST, and returns its reply. A client whose password may be

@@ -49,6 +49,10 @@ fn accesses_data(spec: &Command) -> bool {
         || spec.id == Id::HimportSet
 }
 
+fn may_write_by_script(spec: &Command) -> bool {
+    matches!(spec.id, CommandId::Eval | CommandId::Evalsha | CommandId::Fcall)
+}
+
 /// Answers CLIENT MAINT_NOTIFICATIONS for a replica set's proxy, which sends the notifications.
 #[cold]
 fn accepts_notifications(
@@ -242,6 +246,10 @@ impl Node {
         if let Some(clustering) = &self.clustering
             && demands & gate::KEYS != 0
         {
+            // A script that fails at its first write could not be retried.
+            if self.expects_replica() && may_write_by_script(spec) {
+                return Err(CommandRejection::Error(self.lossless_error(cx.now.mono)));
+            }
             if spec.id == CommandId::Exec {
                 clustering.route_transaction(session, &self.routing_context(cx.now))?;
             } else if !clustering.is_fast_path(spec, call.slot, cx.now)
@@ -304,6 +312,9 @@ impl Node {
         let refusal = || admit::refusal(session, self.active_gates, demands, self.reasons());
         Err(CommandRejection::Error(match denied.or_else(refusal) {
             None => return Ok(()),
+            Some(GateError::Fixed(admit::NOREPLICAS)) if self.expects_replica() => {
+                self.lossless_error(self.turn_began)
+            }
             Some(GateError::Fixed(error)) => error.into(),
             Some(GateError::Subscribed) => gate::subscribed(spec),
             Some(GateError::AofWrite) => {

@@ -16,6 +16,8 @@ pub(crate) struct Changes {
     proposal: Option<Proposal>,
     /// The replies to the edits that the proposal has written.
     written: Vec<Answer>,
+    /// What those edits have written, and in which version.
+    updates: (Version, Vec<(Key, Option<Entry>)>),
 }
 
 /// The length of an entry in the text of the settings, at most.
@@ -70,6 +72,11 @@ impl Changes {
         };
         match shared.change(|settings| proposal.advance(settings, quorum, now)) {
             Progress::Wait => Vec::new(),
+            Progress::Write(version) if !self.written.is_empty() => {
+                proposal.on_written(false, now);
+                self.write_again(shared, version);
+                Vec::new()
+            }
             Progress::Write(version) => self.write((shared, config), version, quorum, now),
             Progress::Confirmed => {
                 self.proposal = None;
@@ -85,6 +92,19 @@ impl Changes {
         let queued = self.queued.extract_if(.., |_| includes_queued).map(|(conn, _)| Some(conn));
         let clients = self.written.drain(..).map(|(conn, _)| conn).chain(queued);
         clients.map(|conn| (conn, error(why))).collect()
+    }
+
+    /// Writes the edits that another server's change has overtaken. If that change has set the same
+    /// user or directive, it counts as the later one.
+    fn write_again(&mut self, shared: &mut SharedSettings, version: Version) {
+        let (earlier, mut updates) = std::mem::take(&mut self.updates);
+        let entries = shared.settings.entries();
+        updates.retain(|(key, _)| entries.get(key).is_none_or(|entry| entry.version <= earlier));
+        for entry in updates.iter_mut().filter_map(|(_, entry)| entry.as_mut()) {
+            entry.version = version;
+        }
+        self.updates = (version, updates.clone());
+        shared.change(|settings| settings.write(updates));
     }
 
     /// Writes the queued edits. Returns the replies to those that are refused.
@@ -126,6 +146,7 @@ impl Changes {
         }
         self.proposal.take_if(|_| self.written.is_empty());
         if let Some(proposal) = &mut self.proposal {
+            self.updates = (version, updates.clone());
             shared.change(|settings| settings.write(updates));
             proposal.on_written(revokes_access, now);
         }

@@ -1,6 +1,6 @@
 //! A client's command that changes the settings, and the entries that follow from it.
 
-use super::{SharedSettings, logins, set_value, value_of};
+use super::{SharedSettings, logins, restore_value, value_of};
 use crate::config::{self, Change, Config};
 use deployment::{Entry, Key, Quorum, Version};
 use session::acl::{DEFAULT_USER, FollowUp, change_users};
@@ -48,11 +48,13 @@ impl Edit {
     /// # Errors
     /// The error reply for a directive that each server has for itself.
     pub(crate) fn of_directives(changes: Vec<Change>) -> Result<Self, String> {
+        let has_password = changes.iter().any(|(directive, _)| directive.name == "requirepass");
+        let apart = if has_password { ", in a CONFIG SET without requirepass" } else { "" };
         let mut shared = changes.iter().filter(|(directive, _)| directive.name != "requirepass");
         match shared.find_map(|(directive, _)| Some((directive.name, directive.local_reason()?))) {
             Some((name, why)) => Err(format!(
                 "ERR CONFIG SET failed (possibly related to argument '{name}') - {}, because \
-                 {why}. Send it to that server's client port",
+                 {why}. Send it to that server's client port{apart}",
                 wire::proxied::LOCAL_DIRECTIVE
             )),
             None => Ok(Edit::Directives(changes)),
@@ -103,7 +105,7 @@ impl Edit {
                 let keys: Vec<Key> = all.filter(is_named).cloned().collect();
                 for key in &keys {
                     // This fails only for a directive that has never been applied.
-                    let _ = set_value(config, key, value_of(&shared.files, key).as_deref());
+                    let _ = restore_value(config, &shared.files, key);
                 }
                 reply.integer(keys.len() as i64);
                 keys

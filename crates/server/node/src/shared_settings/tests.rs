@@ -89,3 +89,59 @@ fn a_peer_cannot_set_a_local_directive() {
     assert!(shared.apply(&mut config, false)[0].error.is_some());
     assert_eq!(config.process.dir, b".");
 }
+
+/// The configuration of a new server with these files, after it has got these settings.
+fn join(mut config: Config, settings: &str) -> Config {
+    let mut shared = SharedSettings::new(&config);
+    shared.merge(Settings::parse(settings.as_bytes()).unwrap());
+    shared.apply(&mut config, false);
+    config
+}
+
+#[test]
+fn a_new_server_gets_what_its_files_omit_unless_the_senders_files_have_removed_it() {
+    let mut with_user = Config::default();
+    with_user.admission.acl.set_user(b"app", &[b"on", b">first"]).unwrap();
+    let mut changed = with_user.clone();
+    changed.admission.acl.set_user(b"app", &[b"resetpass", b">second"]).unwrap();
+    let (mut shared, key) = (SharedSettings::new(&with_user), Key::User(b"app".into()));
+    let entry = shared.new_entry(&key, value_of(&changed, &key), Version::default());
+    shared.change(|settings| {
+        settings.begin("seed".into(), 1);
+        deployment::Proposal::begin(settings, 1, Instant(0));
+        settings.write([(key, Some(entry))]);
+    });
+    let text = shared.get().to_string();
+    let has_user = |config: Config| config.admission.acl.authenticate(b"app", b"second").is_some();
+    assert!(has_user(join(Config::default(), &text)));
+
+    let (without_user, _) = SharedSettings::load(text.as_bytes(), &mut Config::default()).unwrap();
+    assert!(!has_user(join(Config::default(), &without_user.get().to_string())));
+    assert_eq!(join(Config::default(), FIXTURE).memory.limit, 2000);
+}
+
+#[test]
+fn the_defaults_of_a_deployment_are_no_change_of_the_files() {
+    // The setting has replaced the `maxmemory 0` that the previous release had as its default.
+    let replaced = fingerprint(Some(b"0"));
+    let text = format!(
+        "hash-seed =\ndirective =maxmemory 1-1 {replaced:x} {replaced:x} =2000\nversion 1-1 1-1\n"
+    );
+    let mut config = Config::default();
+    config.apply("deployment-name", &["shop"]).unwrap();
+    config.set_usable_memory(1000);
+    let (shared, warnings) = SharedSettings::load(text.as_bytes(), &mut config).unwrap();
+    assert_eq!((config.memory.limit, warnings.len()), (2000, 0));
+    let written = shared.for_files(config);
+    assert!(written.has_deployment_default("maxmemory") && written.memory.limit == 700);
+}
+
+#[test]
+fn the_file_of_the_second_format_detects_a_changed_case() {
+    let fixture = include_str!("fixture_2.conf");
+    let (shared, config) = start(fixture, "3000");
+    assert!(config.admission.acl.authenticate(b"app", b"secret").is_some());
+    assert!(fixture.ends_with(&shared.get().to_string()));
+    let damaged = fixture.replace("=app", "=App");
+    assert!(SharedSettings::load(damaged.as_bytes(), &mut files("1000")).is_err());
+}

@@ -75,6 +75,8 @@ pub(crate) struct SlotImport {
     heard: Instant,
     /// The database that the link has selected.
     db: u32,
+    /// The source code of the source's function libraries, if it has sent them.
+    libraries: Option<Vec<Vec<u8>>>,
 }
 
 /// The source's connection.
@@ -104,7 +106,17 @@ impl SlotImport {
     pub(crate) fn new(offer: Offer, flushes: u64, now: Instant) -> Self {
         let Offer { job, is_given, .. } = offer;
         let stage = Stage::Copying;
-        SlotImport { job, is_given, stage, flushes, link: None, began: now, heard: now, db: 0 }
+        SlotImport {
+            job,
+            is_given,
+            stage,
+            flushes,
+            link: None,
+            began: now,
+            heard: now,
+            db: 0,
+            libraries: None,
+        }
     }
 
     pub(crate) fn age(&self, now: Instant) -> Span {
@@ -113,6 +125,10 @@ impl SlotImport {
 
     pub(crate) fn job(&self) -> &Job {
         &self.job
+    }
+
+    pub(crate) fn libraries(&self) -> Option<&[Vec<u8>]> {
+        self.libraries.as_deref()
     }
 
     pub(crate) fn is_complete(&self) -> bool {
@@ -162,6 +178,11 @@ impl SlotImport {
     pub(crate) fn on_control(&mut self, words: &[&[u8]], offset: u64) -> bool {
         self.stage = match (self.stage, words) {
             (stage, [link_command::ACK]) => stage,
+            (stage, [link_command::LIBRARIES, dump]) => {
+                let Ok(texts) = store::rdb::payload::functions(dump) else { return false };
+                self.libraries = Some(texts);
+                stage
+            }
             (Stage::Copying, [link_command::COPIED]) => Stage::Copied(offset),
             (Stage::Copied(_) | Stage::Ready, [link_command::LAST]) => Stage::Complete,
             (Stage::Complete, [link_command::GIVEN, epoch]) => {

@@ -5,8 +5,9 @@ use super::link_command;
 use machine::{ConnId, Instant, Out, Span};
 use std::collections::{BTreeSet, VecDeque};
 use store::aof::Encoder;
+use store::functions::{self, Functions};
 use store::keyspace::Keyspace;
-use store::rdb::{Encoded, Piece};
+use store::rdb::{Encoded, Piece, payload};
 use store::slot_copy::SlotCopy;
 use store::snapshot::Records;
 use store::table::Hash;
@@ -84,6 +85,8 @@ pub(crate) struct Sender {
     credit: Option<i64>,
     /// The target gets the scripts too. One of an earlier release would refuse them.
     forwards_notes: bool,
+    /// The function libraries that the target has been sent, if any.
+    sent_libraries: Option<functions::Version>,
 }
 
 /// The copy.
@@ -105,6 +108,7 @@ impl Sender {
             largest: 0,
             credit: None,
             forwards_notes: false,
+            sent_libraries: None,
         }
     }
 
@@ -245,6 +249,16 @@ impl Sender {
 
     pub(crate) fn begin_notes(&mut self) {
         self.forwards_notes = true;
+    }
+
+    /// Sends the function libraries, unless the target has been sent the same.
+    pub(crate) fn forward_libraries(&mut self, libraries: &Functions) {
+        let sent = self.sent_libraries.as_ref();
+        let is_current = sent.map_or(libraries.is_empty(), |sent| libraries.is(sent));
+        if !is_current && self.stage < Stage::Ended {
+            self.sent_libraries = Some(libraries.version());
+            self.push_control(&[link_command::LIBRARIES, &payload::encode_functions(libraries)]);
+        }
     }
 
     /// Forwards a note about a script.

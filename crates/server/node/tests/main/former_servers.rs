@@ -4,6 +4,7 @@
 use crate::deployment::{Deployment, ip, line, replies};
 use machine::Span;
 use node::config::Config;
+use std::cell::Cell;
 
 /// The only founder that has stayed.
 const PRESENT: usize = 0;
@@ -14,6 +15,11 @@ const MEMBERS: [[usize; 3]; 3] = [[0, 1, 2], [0, 2, 3], [0, 3, 4]];
 const ALL_COPIES: &str = "2";
 /// The second former server is only a witness, so only its witness file has the later record.
 const TWO_COPIES: &str = "1";
+
+thread_local! {
+    /// The password in the files of the servers that are not former ones.
+    static FILE_PASSWORD: Cell<&'static str> = const { Cell::new("old") };
+}
 
 fn peers(members: [usize; 3]) -> String {
     members.map(|server| format!("{}:6379", ip(server))).join(" ")
@@ -27,8 +33,7 @@ fn configure(config: &mut Config, replicas: &str) {
         ("deployment-name", "shop"),
         ("deployment-peers", &peers(members.expect("its peers"))),
         ("deployment-replicas", replicas),
-        ("deployment-protected-mode", "yes"),
-        ("requirepass", "old"),
+        ("requirepass", if FORMER.iter().any(is_own) { "old" } else { FILE_PASSWORD.get() }),
     ] {
         config.apply(name, &Vec::from_iter(value.split(' '))).expect("a valid directive");
     }
@@ -66,6 +71,7 @@ fn replaced(replicas: &'static str) -> Deployment {
 fn crashed(keys: usize) -> Deployment {
     let mut d = Deployment::with(1, 3, |config| {
         configure(config, ALL_COPIES);
+        config.apply("appendonly", &["no"]).expect("a valid directive");
         config.rdb.key_load_delay = 1_000_000;
         config.apply("rdbcompression", &["no"]).expect("a valid directive");
     });
@@ -186,11 +192,11 @@ fn an_unverified_witness_stores_a_failover_only_for_the_servers_own_user() {
 
 /// Such a change leaves no trace in the deployment's settings.
 #[test]
-fn replaced_servers_refuse_a_password_that_was_changed_on_each_server() {
+fn replaced_servers_refuse_a_password_that_was_changed_only_in_the_files() {
     let mut d = replaced(ALL_COPIES);
-    for server in MEMBERS[2] {
-        assert_eq!(d.ask(server, "CONFIG SET requirepass new"), "OK");
-    }
+    FILE_PASSWORD.set("new");
+    kill(&mut d, &MEMBERS[2]);
+    MEMBERS[2].into_iter().for_each(|server| d.start_again(server));
     start(&mut d, FORMER);
     assert_refused(&mut d);
 }

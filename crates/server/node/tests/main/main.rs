@@ -8,6 +8,7 @@ mod blocking;
 mod busy_scripts;
 mod clients;
 mod deployment;
+mod deployment_defaults;
 mod eviction;
 mod failover;
 mod faults;

@@ -8,7 +8,6 @@
 //! `--sick-hosts` bounds the time without writes while a disk or a link works badly, and then
 //! damages a file and takes the memory of a host.
 //! `--exactly-once` replaces primaries behind a proxy whose clients must notice only a delay.
-//! `--protected` runs any of the last three with `deployment-protected-mode`.
 
 mod checks;
 mod client;
@@ -40,7 +39,6 @@ pub(crate) fn run(seed: u64, mode: Mode) -> (String, World, Outcome<RunStats>) {
         Mode::SickHosts => Plan::with_sick_host(seed),
         Mode::ExactlyOnce => Plan::with_failovers(seed),
         Mode::ExactlyOnceCluster => Plan::with_cluster_failovers(seed),
-        Mode::Protected => Plan::with_protected_mode(seed),
         _ => Plan::new(seed),
     };
     let mut site = Site::new(&plan);

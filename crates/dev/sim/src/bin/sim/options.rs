@@ -23,7 +23,6 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --exactly-once   a replica set whose primaries fail behind a proxy that stays up
   --exactly-once-cluster
                    the same for a cluster, also while its slots migrate
-  --protected      any of the last four, with deployment-protected-mode
   --lossless       with lossless mode, checking linearizability; combines with the above
   --replication    with --lossless: a primary and its replicas, without Sentinels
   --mixed          different settings per node, reused addresses, restarts on full disks and WAIT;
@@ -54,8 +53,6 @@ pub(crate) enum Mode {
     /// Failovers behind the proxy port of a replica set, or of a cluster.
     ExactlyOnce,
     ExactlyOnceCluster,
-    /// Any of the last four, with `deployment-protected-mode`.
-    Protected,
     /// Clusters under faults, with pub/sub and caching clients.
     PubSub,
     /// Clusters under faults, with atomic slot migration.
@@ -72,13 +69,12 @@ pub(crate) enum Mode {
 }
 
 /// The option that selects each mode but the default.
-pub(crate) const MODES: [(&str, Mode); 13] = [
+pub(crate) const MODES: [(&str, Mode); 12] = [
     ("--deployments", Mode::Deployments),
     ("--operator", Mode::Operator),
     ("--sick-hosts", Mode::SickHosts),
     ("--exactly-once", Mode::ExactlyOnce),
     ("--exactly-once-cluster", Mode::ExactlyOnceCluster),
-    ("--protected", Mode::Protected),
     ("--pubsub", Mode::PubSub),
     ("--migrations", Mode::Migrations),
     ("--outages", Mode::Outages),
@@ -154,7 +150,6 @@ impl Options {
                 Err("--exactly-once combines with no mode")
             }
             Mode::SickHosts if mixed || lossless => Err("--sick-hosts combines with no mode"),
-            Mode::Protected if mixed || lossless => Err("--protected combines with no mode"),
             _ => Ok(()),
         }?;
         if options.count.is_none() && options.time.is_none() {

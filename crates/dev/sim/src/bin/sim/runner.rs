@@ -130,8 +130,7 @@ fn run_seed(
         | Mode::Operator
         | Mode::SickHosts
         | Mode::ExactlyOnce
-        | Mode::ExactlyOnceCluster
-        | Mode::Protected => {
+        | Mode::ExactlyOnceCluster => {
             return declared::run(seed, mode);
         }
         Mode::Outages => {

@@ -124,8 +124,8 @@ impl<'l> Hosts<'l> {
                 let (dir, offset) = (self.dir.file(&server.to_string()), (server / COUNT) as u16);
                 fs::create_dir_all(&dir)?;
                 let mut arguments = format!(
-                    "server --port {} --proxy-port {} --requirepass {PASSWORD} --appendonly yes \
-                     --appendfsync always --deployment-name shop --cluster-enabled {}",
+                    "server --port {} --proxy-port {} --requirepass {PASSWORD} \
+                     --deployment-name shop --cluster-enabled {}",
                     PORT + offset,
                     PROXY_PORT + offset,
                     if self.shape.shards > 1 { "yes" } else { "no" }

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use testkit::{run_checked, tree};
 
-/// The commits of versions 0.1.0, 0.2.0 and 0.3.0.
-pub(super) const COMMITS: [&str; 3] = ["7ca026d4", "7703b4fe", "384ff15f"];
+/// The commit of version 0.4.0. A rolling upgrade works only from the previous release.
+pub(super) const PREVIOUS: &str = "e6e559fb";
 
 /// Returns the release's executable, which is built once and kept in the target directory.
 pub(super) fn build(commit: &str) -> Result<PathBuf> {

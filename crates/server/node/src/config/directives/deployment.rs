@@ -1,9 +1,11 @@
 //! Deployments that form and repair themselves.
 
 use super::super::deployment::{host, name, peers};
-use super::super::directive::{Directive, INT, supported};
+use super::super::directive::{Directive, INT, rejected, supported};
 use super::super::kind::Kind;
 use super::super::validators::maintenance_address;
+
+const ALWAYS_PROTECTED: &str = "a deployment is always protected, so remove this directive";
 
 /// Deployments.
 pub(super) const ROWS: &[Directive] = &[
@@ -11,7 +13,7 @@ pub(super) const ROWS: &[Directive] = &[
     supported("deployment-name", Kind::Special(name), "", slot!(deployment.name)),
     supported("deployment-paused", Kind::Bool, "no", slot!(deployment.is_paused)),
     supported("deployment-peers", Kind::Special(peers), "", slot!(deployment.peers)),
-    supported("deployment-protected-mode", Kind::Bool, "no", slot!(deployment.is_protected)),
+    rejected("deployment-protected-mode", Kind::Bool, "yes", ALWAYS_PROTECTED),
     supported("deployment-replace-after", Kind::Int(1, INT), "60", slot!(deployment.replace_after)),
     supported("deployment-replicas", Kind::Int(1, 15), "2", slot!(deployment.replicas)),
     supported("deployment-shards", Kind::Int(1, 500), "1", slot!(deployment.shards)),

@@ -38,7 +38,7 @@ impl Node {
             data: DataOffsets {
                 applied: may_acknowledge.then(|| self.stream.confirmed()),
                 fsynced: self.files.aof().fsynced_offset(),
-                fsyncs_always: aof.on && aof.fsync == "always" && !aof.no_fsync_on_rewrite,
+                fsyncs_always: aof.is_durable(),
             },
             data_term: self.stream.term(),
             end: self.stream.end(),

@@ -322,6 +322,7 @@ impl Node {
         }
         if let Some(mut import) = self.slot_import.take_if(|import| import.is_granted()) {
             import.detach("+TAKEN", out);
+            self.import_libraries(import.libraries().unwrap_or_default());
             self.take_slots(import.job().clone(), now, out);
         } else if self.slot_import.is_none() {
             self.end_abandoned_import(now, out);
@@ -382,6 +383,22 @@ impl Node {
 
 /// Taking and claiming the slots.
 impl Node {
+    /// Loads the source's function libraries that this shard lacks, so that FCALL works on the new
+    /// slots. A shard that is serving has got each change too, so its own code stays.
+    fn import_libraries(&mut self, texts: &[Vec<u8>]) {
+        let is_serving = !self.own_slots().is_empty();
+        for text in texts {
+            let libraries = &mut self.data.keyspace.functions;
+            let name = store::functions::name(text);
+            if libraries.get(&name).is_some_and(|own| is_serving || own[..] == text[..]) {
+                continue;
+            }
+            libraries.put(text);
+            self.data.effects.command(1, &[b"FUNCTION", b"LOAD", b"REPLACE", text]);
+            self.commit(0, &[], &[]);
+        }
+    }
+
     fn take_slots(&mut self, job: Job, now: Now, out: &mut Out) {
         self.slot_claims.on_take(&job);
         self.slot_jobs.set_state(job.name, "failover-granted", now);

@@ -115,8 +115,10 @@ fn a_shard_with_appendfsync_always_survives_a_total_power_failure() {
         }
         assert_eq!(d.ask(survivor, "REPLICAOF NO ONE"), "OK");
         if survivor == 0 {
-            // The command does nothing on a primary, which first waits for the other copy.
-            d.world.run_for(lossless::ARRIVAL_TIME);
+            // The command does nothing on a primary, which waits for the other copy without limit.
+            d.world.run_for(Span::secs(300));
+            assert_eq!(d.info(survivor, "lossless_uncompared"), "1");
+            assert_eq!(d.ask(survivor, "LOSSLESS TAKEOVER"), "OK");
         }
         assert_serves(&mut d, survivor, "GET old", "2");
     }

@@ -78,6 +78,12 @@ impl Recovery<'_> {
             }
         }
         (self.report)(&format!("{text}."));
+        if is_member && shard.copies.len() == 1 {
+            (self.report)(
+                "With three or more copies declared, writes fail until a replica has joined. To \
+                 accept them with one copy, send it CONFIG SET min-replicas-to-write 0.",
+            );
+        }
         let has_moved =
             shard.action == Action::NewGeneration && !situation.servers[shard.chosen].is_primary;
         if kind == Kind::Sentinel && has_moved {

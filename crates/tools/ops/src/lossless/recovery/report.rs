@@ -245,6 +245,11 @@ impl ShardReport<'_> {
             return "nothing.".into();
         } else if newest.is_some_and(|shard| shard.has_outdated_witnesses) {
             return REPLACED.into();
+        } else if is_in_sync && chosen.shard.as_ref().is_some_and(|shard| shard.is_uncompared) {
+            format!(
+                "the writes after offset {offset}, if this server's files are from a snapshot, or \
+                 another server has continued without it."
+            )
         } else if is_in_sync && chosen.is_primary {
             "nothing, unless another primary has been elected that no running server knows of."
                 .into()

@@ -23,7 +23,7 @@ impl Site {
     }
 
     fn console(&self, number: usize) -> Console {
-        self.sets[0].pods[number].console.clone().expect("a run with an operator has consoles")
+        self.sets[0].pods[number].console.clone().expect("a started server has a console")
     }
 
     /// Sends a command without waiting for its reply.

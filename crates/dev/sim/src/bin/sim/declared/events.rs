@@ -3,12 +3,12 @@
 
 use super::checks::{check_declared, check_identity, check_ready, describe};
 use super::plan::{Event, Plan};
-use super::pods::Site;
+use super::pods::{Pod, Site};
 use super::settings::check_settings;
 use crate::deployment::Outcome;
 use crate::lossless::Persistence;
 use crate::partitions::separate;
-use deployment::Shape;
+use deployment::{Report, Shape};
 use machine::{Signal, Span};
 use sim::World;
 
@@ -17,6 +17,8 @@ const TICK: Span = Span::millis(50);
 pub(super) const LIMIT: Span = Span::secs(150);
 /// How long the manager may postpone a step for a server that has gone very often.
 const MAX_POSTPONEMENT: Span = Span::secs(320);
+/// How long the operator waits before confirming that a copy is the last one.
+const OPERATOR_DELAY: Span = Span::secs(60);
 /// How long a pod takes to start at an address that one of another deployment has given up.
 const POD_START: Span = Span::millis(1500);
 
@@ -37,7 +39,7 @@ pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
             Event::RestoreSnapshot => site.restore_snapshot()?,
             Event::ForgetReplica => site.forget_replica()?,
             Event::Rename => site.rename()?,
-            Event::Isolation => site.isolate_protected_server()?,
+            Event::Isolation => site.isolate_server()?,
             Event::Sickness(fault, victim) => site.sicken(fault, victim)?,
             Event::DamagedFile(victim) => site.damage_file(victim)?,
             Event::FailedPrimary(failure) => site.fail_primary(failure)?,
@@ -93,9 +95,26 @@ impl Site {
                     }
                     self.run(Span::secs(10))?;
                 }
+                Err(_) if waited > OPERATOR_DELAY && self.has_lone_copy() => {
+                    self.run_tool(None)?;
+                    self.run(Span::secs(5))?;
+                }
                 Err(_) => self.run(Span(2 * TICK.0))?,
             }
         }
+    }
+
+    /// Whether an in-sync server has restarted, and every other copy of its set is destroyed. It
+    /// cannot tell that its files are current, so only the operator can let it serve.
+    fn has_lone_copy(&self) -> bool {
+        let pods = &self.sets[0].pods;
+        let is_down = |pod: &Pod| pod.ip.is_some() && !pod.is_running(&self.world);
+        let reports = Vec::from_iter(pods.iter().filter_map(|pod| pod.report(&self.world)));
+        let is_alone = |own: &Report| {
+            let survivors = reports.iter().filter(|other| own.copies.contains(&other.node));
+            own.is_in_sync && !own.is_served && own.copies.len() > 1 && survivors.count() == 1
+        };
+        !pods.iter().any(is_down) && reports.iter().any(is_alone)
     }
 
     pub(super) fn wait_until(

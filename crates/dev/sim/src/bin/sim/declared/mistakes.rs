@@ -64,7 +64,14 @@ impl Site {
         self.copy_disk(SNAPSHOT, restored);
         self.world.wipe_disk(self.sets[0].pods[SNAPSHOT].host);
         self.start(0, restored);
-        self.run_up_to(4000)?;
+        // The other hosts may be very late, and the witnesses without data may be early.
+        let has_late_copies = self.rng.one_in(3);
+        if has_late_copies {
+            for spare in self.sets[0].shape.data_nodes()..self.sets[0].count {
+                self.start(0, spare);
+            }
+        }
+        self.run_up_to(if has_late_copies { 120_000 } else { 4000 })?;
         for number in servers {
             self.start(0, number);
             self.run_up_to(100)?;

@@ -14,8 +14,6 @@ pub(super) struct Plan {
     /// The nodes of a cluster have proxy ports, as those of a replica set always do.
     pub(super) has_cluster_proxies: bool,
     pub(super) has_subscriber: bool,
-    /// `deployment-protected-mode`.
-    pub(super) is_protected: bool,
     pub(super) shape: Shape,
     /// Servers beyond those that hold data.
     pub(super) spares: usize,
@@ -57,7 +55,7 @@ pub(super) enum Event {
     ForgetReplica,
     /// The operator changes `deployment-name`.
     Rename,
-    /// A server in protected mode is cut off from all others.
+    /// A server is cut off from all others.
     Isolation,
     /// Hosts keep running with a bad disk or a bad link, and recover.
     Sickness(Fault, Victim),
@@ -105,7 +103,6 @@ impl Plan {
             has_operator: false,
             has_cluster_proxies: false,
             has_subscriber: false,
-            is_protected: false,
             shape,
             spares: usize::from(rng.one_in(3)),
             persistence,
@@ -136,6 +133,7 @@ impl Plan {
             let position = rng.between(1, plan.events.len() as u64 + 1) as usize;
             plan.events.insert(position, (event, rng.one_in(4)));
         }
+        plan.events.push((Event::Isolation, false));
         plan
     }
 
@@ -203,18 +201,6 @@ impl Plan {
             }
         }
         plan
-    }
-
-    /// The plan of another mode, in which the servers doubt their own user too.
-    pub(super) fn with_protected_mode(seed: u64) -> Self {
-        let mut plan = match SimRng::new(seed ^ 0x7072_6f74).below(8) {
-            0 => Plan::with_sick_host(seed),
-            1 => Plan::with_failovers(seed),
-            2 => Plan::with_cluster_failovers(seed),
-            _ => Plan::with_operator(seed),
-        };
-        plan.events.extend(plan.has_operator.then_some((Event::Isolation, false)));
-        Plan { is_protected: true, ..plan }
     }
 
     /// How many servers a shape has.

@@ -84,6 +84,9 @@ pub(super) struct Pod {
     saved_settings: Rc<RefCell<Option<Vec<u8>>>>,
 }
 
+/// The memory from which the default limits of a server follow.
+const HOST_MEMORY: u64 = 8 << 30;
+
 /// A running node, and the time of its last event.
 type NodeCell = Rc<RefCell<Option<(Node, Option<Now>)>>>;
 
@@ -130,6 +133,7 @@ impl Pod {
 
 fn config(directives: &RefCell<Directives>) -> Config {
     let mut config = Config::default();
+    config.set_usable_memory(HOST_MEMORY);
     for (name, value) in directives.borrow().iter() {
         config.apply(name, &value.split(' ').collect::<Vec<_>>()).expect("a valid directive");
     }
@@ -216,21 +220,23 @@ impl Site {
     /// Brings the configuration file of a server up to date.
     pub(super) fn configure(&mut self, set: usize, number: usize) {
         let yes = |is_set| String::from(if is_set { "yes" } else { "no" });
-        let persistence = self.plan.persistence;
         let mut directives = vec![
             ("deployment-name", self.sets[set].declared_name.clone()),
             ("deployment-replace-after", "8".into()),
-            ("deployment-protected-mode", yes(self.plan.is_protected)),
             ("cluster-enabled", yes(self.plan.shape.is_cluster)),
             ("availability-zone", format!("zone-{}", number % self.plan.zones)),
             ("bind", "0.0.0.0".into()),
             ("port", PORT.to_string()),
             ("proxy-port", PROXY_PORT.to_string()),
             ("protected-mode", "no".into()),
-            ("save", if persistence == Persistence::AtShutdown { "3600 1" } else { "" }.into()),
-            ("appendonly", yes(persistence == Persistence::Always || self.plan.has_lazy_aof)),
-            ("appendfsync", if self.plan.has_lazy_aof { "everysec" } else { "always" }.into()),
         ];
+        let weaker: &[(&str, &str)] = match self.plan.persistence {
+            Persistence::Always => &[],
+            _ if self.plan.has_lazy_aof => &[("appendfsync", "everysec"), ("save", "3600 1")],
+            Persistence::AtShutdown => &[("appendonly", "no"), ("save", "3600 1")],
+            _ => &[("appendonly", "no"), ("save", "")],
+        };
+        directives.extend(weaker.iter().map(|(name, value)| (*name, String::from(*value))));
         directives.extend(self.declaration(set));
         *self.sets[set].pods[number].directives.borrow_mut() = directives;
     }
@@ -368,11 +374,9 @@ impl Site {
             let subscriber = NewsSubscriber::new(&observations.borrow().news, is_resp3);
             pod.clients.push(client::start(world, pod.host, subscriber));
         }
-        if self.plan.has_operator {
-            let console = Console::start(world, pod.host, PORT);
-            pod.clients.push(console.machine);
-            pod.console = Some(console);
-        }
+        let console = Console::start(world, pod.host, PORT);
+        pod.clients.push(console.machine);
+        pod.console = Some(console);
     }
 
     /// Lets every host learn the present addresses, each after a delay of its own.

@@ -98,8 +98,8 @@ impl Site {
         self.wait(|site| check_settings(&site.sets[0], &site.world)).map(drop)
     }
 
-    /// Invariant: a protected server that has data and is cut off does not serve its own user.
-    pub(super) fn isolate_protected_server(&mut self) -> Outcome<()> {
+    /// Invariant: a server that has data and is cut off does not serve its own user.
+    pub(super) fn isolate_server(&mut self) -> Outcome<()> {
         let isolated = self.any_server();
         for other in self.running().into_iter().filter(|number| *number != isolated) {
             self.world.cut(self.sets[0].pods[isolated].host, self.sets[0].pods[other].host);

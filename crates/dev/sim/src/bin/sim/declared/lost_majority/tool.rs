@@ -17,14 +17,12 @@ enum End {
 impl Site {
     /// Runs the tool, which is killed when it has had `limit` replies. Returns whether it has found
     /// anything to do.
-    pub(super) fn run_tool(&mut self, mut limit: Option<u64>) -> Outcome<bool> {
+    pub(in crate::declared) fn run_tool(&mut self, mut limit: Option<u64>) -> Outcome<bool> {
         let numbers = self.running();
         let mut servers = Vec::new();
         for &number in &numbers {
             // The runbook's first step.
-            if self.plan.is_protected {
-                self.trust(number)?;
-            }
+            self.trust(number)?;
             let Some(server) = self.read_server(number)? else { return Ok(true) };
             servers.push(server);
         }

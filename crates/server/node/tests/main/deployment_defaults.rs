@@ -1,0 +1,89 @@
+//! Servers that get the defaults of a deployment while they already have data.
+
+use crate::deployment::{Deployment, ip};
+use machine::Span;
+use node::config::Config;
+use std::cell::Cell;
+
+const KEYS: usize = 300;
+/// The default limit is about half of what those keys need.
+const SMALL_HOST: u64 = 250_000;
+
+fn peers() -> String {
+    [0, 1, 2].map(|server| format!("{}:6379", ip(server))).join(" ")
+}
+
+fn declare(config: &mut Config) {
+    config.apply("deployment-name", &["shop"]).expect("a valid name");
+    config.apply("deployment-peers", &[&peers()]).expect("valid peers");
+}
+
+fn as_cache(config: &mut Config, usable_memory: u64) {
+    config.apply("maxmemory-policy", &["allkeys-lru"]).expect("a valid policy");
+    config.set_usable_memory(usable_memory);
+}
+
+fn fill(d: &mut Deployment) {
+    for key in 0..KEYS {
+        assert_eq!(d.ask(0, &format!("SET {key} {}", "x".repeat(1000))), "OK");
+    }
+}
+
+fn assert_all_keys(d: &mut Deployment) {
+    d.world.run_for(Span::secs(20));
+    for server in 0..3 {
+        d.wait(server, "deployment_state", "ok");
+        assert!(d.count(server, "used_memory") > d.count(server, "maxmemory"));
+        assert_eq!(d.ask(server, "DBSIZE"), format!(":{KEYS}"));
+    }
+}
+
+#[test]
+fn a_rolling_restart_to_a_lower_default_limit_evicts_nothing() {
+    let memory: &Cell<u64> = Box::leak(Box::new(Cell::new(1 << 30)));
+    let mut d = Deployment::with(1, 3, move |config| {
+        declare(config);
+        as_cache(config, memory.get());
+    });
+    d.world.run_for(Span::secs(20));
+    fill(&mut d);
+    memory.set(SMALL_HOST);
+    for server in 0..3 {
+        d.restart(server);
+        d.world.run_for(Span::secs(20));
+    }
+    assert_all_keys(&mut d);
+}
+
+#[test]
+fn an_adopted_primary_keeps_its_keys_and_accepts_writes_before_it_has_a_replica() {
+    let mut d = Deployment::with(1, 3, |config| {
+        as_cache(config, SMALL_HOST);
+        // The first replica needs several seconds for its sync.
+        config.rdb.key_save_delay = 10_000;
+    });
+    fill(&mut d);
+    for server in 0..3 {
+        let words = ["CONFIG", "SET", "deployment-name", "shop", "deployment-peers", &peers()];
+        assert_eq!(d.ask_words(server, &words.map(str::as_bytes)), "OK");
+    }
+    d.wait(0, "lossless", "degraded");
+    assert_eq!(d.ask(0, "SET 0 y"), "OK");
+    assert_all_keys(&mut d);
+    assert_eq!(d.info(0, "aof_enabled"), "1");
+}
+
+#[test]
+fn the_replica_that_is_ahead_is_elected_so_that_no_write_waits_for_a_full_resync() {
+    for (ahead, behind) in [(1, 2), (2, 1)] {
+        let mut d = Deployment::with(1, 3, declare);
+        d.world.run_for(Span::secs(20));
+        d.world.cut_one_way(d.hosts[0], d.hosts[behind]);
+        d.sent(0, "SET uncommitted 1");
+        d.world.run_for(Span::millis(20));
+        d.world.crash(d.hosts[0]);
+        d.wait(ahead, "lossless_serving", "1");
+        assert_eq!(d.ask(ahead, "SET a 1"), "OK");
+        assert_eq!(d.count(ahead, "sync_full"), 0);
+    }
+}
