@@ -6,8 +6,10 @@ mod cluster;
 mod encryption;
 mod faults;
 mod location;
+mod loss;
 mod preload;
 mod rehearsal;
+mod retention;
 mod settings;
 mod target;
 
@@ -84,6 +86,12 @@ impl Site {
         let events = backup(&["list", "--events", &location(&self.dir)], 0);
         events.split('\'').skip(1).step_by(2).map(String::from).collect()
     }
+}
+
+/// Copies a fixture to the directory's location, because a restore writes to its location.
+pub(crate) fn copy_fixture(name: &str, dir: &TestDir) -> String {
+    copy(&tree::root().join("crates/holdfast/tests/fixtures").join(name), &dir.file("backups"));
+    location(dir)
 }
 
 fn copy(from: &Path, to: &Path) {

@@ -1,6 +1,6 @@
 //! `holdfast backup create --follow`, and restores from its log.
 
-use crate::backup::files;
+use crate::backup::{copy_fixture, files};
 use crate::support::backup::{at, backup, contents, follow, location, populate, restore};
 use crate::support::backup::{follow_command, wait_for_archive};
 use crate::support::cluster::Up;
@@ -8,7 +8,7 @@ use crate::support::metrics;
 use rustix::process::{Signal, kill_process};
 use std::fs;
 use testkit::client::Client;
-use testkit::{Server, TestDir, ports, tree, wait_until};
+use testkit::{Server, TestDir, ports, wait_until};
 
 /// The `--time` that undoes the first event.
 fn before_first_event(location: &str) -> String {
@@ -202,8 +202,8 @@ fn the_log_of_an_idle_server_is_not_taken_over_for_another() {
 #[test]
 fn the_first_format_is_restored() {
     let (server, expected) = (Server::start(), Server::start());
-    let fixture = tree::root().join("crates/holdfast/tests/fixtures/backup-1");
-    let fixture = fixture.to_str().expect("text");
+    let dir = TestDir::new();
+    let fixture = &copy_fixture("backup-1", &dir);
     backup(&["verify", fixture], 0);
     backup(&["restore", "--time", &before_first_event(fixture), fixture, &at(server.port)], 0);
     populate(expected.port);

@@ -15,6 +15,8 @@ use transfer::discard::Proof;
 
 const MANIFESTS: &str = "manifests";
 const SNAPSHOTS: &str = "snapshots";
+/// The directory of the [pins](super::pin).
+const RESTORES: &str = "restores";
 const LOG: Numbered = Numbered { directory: "log", suffix: ".gz" };
 const EVENTS: Numbered = Numbered { directory: "events", suffix: ".json" };
 /// The directory and name of the file that marks a mirror's location.
@@ -91,6 +93,10 @@ impl Archive {
     pub(super) fn open(location: &str, create: bool, keys: Keys) -> Result<Self> {
         let storage = Storage::open(location, create)?;
         Ok(Archive { location: location.trim_end_matches('/').into(), storage, keys })
+    }
+
+    pub(super) fn location(&self) -> &str {
+        &self.location
     }
 
     pub(super) fn error(&self, file: &str, error: io::Error) -> Error {
@@ -336,6 +342,21 @@ impl Archive {
     }
 }
 
+/// The pins of running restores.
+impl Archive {
+    pub(super) fn pins(&self) -> Result<Vec<String>> {
+        self.list(RESTORES)
+    }
+
+    pub(super) fn add_pin(&self, name: &str) -> Result<()> {
+        self.put(&format!("{RESTORES}/{name}"), Vec::new())
+    }
+
+    pub(super) fn delete_pin(&self, name: &str, proof: &Proof) -> Result<()> {
+        self.delete(RESTORES, &[format!("{RESTORES}/{name}")], proof)
+    }
+}
+
 /// Deleting files.
 impl Archive {
     fn delete(&self, directory: &str, files: &[String], _: &Proof) -> Result<()> {
@@ -344,8 +365,12 @@ impl Archive {
 
     /// Deletes the manifest first, so that an interruption leaves no backup without snapshots.
     pub(super) fn delete_backup(&self, id: &str, proof: &Proof) -> Result<()> {
-        self.delete(MANIFESTS, &[manifest_file(id)], proof)?;
+        self.delete_manifest(id, proof)?;
         self.delete_snapshots(id, proof)
+    }
+
+    pub(super) fn delete_manifest(&self, id: &str, proof: &Proof) -> Result<()> {
+        self.delete(MANIFESTS, &[manifest_file(id)], proof)
     }
 
     pub(super) fn delete_snapshots(&self, id: &str, proof: &Proof) -> Result<()> {

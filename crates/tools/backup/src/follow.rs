@@ -10,11 +10,13 @@
 mod feed;
 mod merge;
 mod shards;
+mod spool;
 mod stop;
 mod uploader;
 mod writer;
 
 use super::archive::Archive;
+use super::encryption::Keys;
 use super::manifest::{LogState, Manifest};
 use super::primaries::Seed;
 use super::segment::{Cursor, Header};
@@ -110,7 +112,7 @@ impl Follower {
     ) -> Result<Arc<Self>> {
         let stop = Stop::register().map_err(Error::refused)?;
         let mut state = State::default();
-        let last = resume(&archive, &mut state)?;
+        let last = spool::upload_left_over(&archive, resume(&archive, &mut state)?)?;
         clock::advance_to(last.end.max(last.latest) + 1);
         state.end = if last.end == 0 { now() } else { last.end };
         let (events, receiver) = mpsc::channel();
@@ -186,6 +188,17 @@ impl Follower {
         let (answer, located) = mpsc::channel();
         self.events.send(Event::Locate(Locate { cursor, answer })).ok()?;
         located.recv().ok()
+    }
+}
+
+/// Uploads the segments that an earlier process has left, for a command that cannot reach its
+/// source. If the source is gone, they have the only copy of its last writes.
+pub(super) fn store_left_over(location: &str) {
+    // A directory that does not exist has no log.
+    let Ok(archive) = Archive::open(location, false, Keys::default()) else { return };
+    let last = resume(&archive, &mut State::default());
+    if let Err(error) = last.and_then(|last| spool::upload_left_over(&archive, last)) {
+        note(format_args!("Cannot store the writes that may wait in TMPDIR: {error}"));
     }
 }
 

@@ -9,10 +9,12 @@ mod create;
 mod encryption;
 mod follow;
 mod list;
+mod loss;
 mod manifest;
 mod memory;
 mod metrics;
 pub mod mirror;
+mod pin;
 mod primaries;
 mod progress;
 mod replay;
@@ -142,14 +144,28 @@ impl From<command::Malformed> for Error {
 
 type Result<T> = std::result::Result<T, Error>;
 
+/// A backup has all the data, and its directory may have existed with wider permissions. The
+/// library that writes the files takes no mode, so this changes the umask of the process.
+fn deny_files_to_others() {
+    use rustix::{fs::Mode, process::umask};
+    let given = umask(Mode::RWXO);
+    umask(given | Mode::RWXO);
+}
+
 /// Runs a subcommand, and returns whether every backup that it has read is valid.
 ///
 /// # Errors
 /// See [`Error`].
 pub fn run(options: &Options) -> Result<bool> {
+    deny_files_to_others();
     match &options.action {
         Action::Create { source, location, schedule, recipients } => {
-            let (seed, keys) = (Seed::new(source)?, recipients.load()?);
+            let seed = Seed::new(source).inspect_err(|_| {
+                if schedule.follow {
+                    follow::store_left_over(&location.location);
+                }
+            })?;
+            let keys = recipients.load()?;
             let archive = Archive::open(&location.location, true, keys)?;
             archive.check_not_mirror()?;
             create::check_encryption(&archive)?;

@@ -129,6 +129,7 @@ impl Sites {
 /// # Errors
 /// See [`Error`].
 pub fn run(options: &Options) -> Result<()> {
+    crate::deny_files_to_others();
     match (&options.action, &options.source, &options.target) {
         (Some(Action::Switch { source, target, force, eviction, sites }), ..) => {
             promote::switch(&sites.source(source)?, &sites.target(target)?, *force, *eviction)

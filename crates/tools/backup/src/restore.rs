@@ -11,12 +11,13 @@ mod write;
 use super::archive::Archive;
 use super::encryption::Identities;
 use super::manifest::Manifest;
+use super::pin::{Pin, PinGuard};
 use super::primaries::{Primaries, Primary, Seed};
 use super::replay::{Replay, Step};
 use super::segment::{Entry, Header};
 use super::settings::{Settings, Wanted};
 use super::timeline::{self, Choice, Continuation, Request};
-use super::{Deployment, Error, Location, Result, snapshot};
+use super::{Deployment, Error, Location, Result, loss, snapshot};
 use chrono::{DateTime, NaiveDateTime};
 use client::table::plural;
 use client::{Code, Connector};
@@ -129,7 +130,11 @@ pub(super) fn run(
     Options { location, target, selection, changes: options }: &Options,
 ) -> Result<()> {
     let archive = &Archive::open(&location.location, false, selection.identities.load()?)?;
-    let Choice { manifest, log } = selection.choose(archive)?;
+    let Choice { id, manifest, log } = selection.choose(archive)?;
+    if selection.time.is_none() && selection.backup.is_none() {
+        loss::check_newest(archive, &id, !selection.snapshot_only)?;
+    }
+    let _pin = if options.dry_run { None } else { pin(archive, &id, &manifest)? };
     let settings = Settings::read(archive, &manifest, options.wanted)?;
     let seed = Seed::new(target)?;
     let (first, connector) = (seed.primaries()?, &seed.access.servers);
@@ -162,11 +167,33 @@ pub(super) fn run(
     if proof.is_some() && pattern.is_none() {
         preflight::check_flush(&restore, &target)?;
     }
+    // Only a manifest that exists after the pin was written proves that the pin is in time.
+    if archive.intact_manifest(&id)?.is_none() {
+        return Err(Error::Refused(format!(
+            "the backup {id} has expired meanwhile. Nothing was changed. Run the command again"
+        )));
+    }
     let connections = restore.connect(&target)?;
     interruption::report_signals().map_err(Error::refused)?;
     let outcome = restore.write(connections, &target, (&contents, proof.as_ref()));
     outcome.map_err(|error| Error::Interrupted(Box::new(error)))?.print(&contents);
     settings.apply(&target, connector)
+}
+
+/// A location that is read-only for this command can be restored too, unless `--keep` may be about
+/// to delete the backup.
+fn pin<'a>(archive: &'a Archive, id: &str, manifest: &Manifest) -> Result<Option<PinGuard<'a>>> {
+    Pin::write(archive, id, manifest).or_else(|error| {
+        let first = timeline::next_to_expire(archive)?;
+        if first.is_some_and(|first| first == id) {
+            return Err(Error::Refused(format!(
+                "cannot keep --follow from deleting the backup during the restore: {error}. \
+                 Nothing was changed. Allow this command to write that file, or stop --follow and \
+                 wait for a minute"
+            )));
+        }
+        Ok(None)
+    })
 }
 
 fn check_target(options: &Changes, target: &Primaries) -> Result<()> {

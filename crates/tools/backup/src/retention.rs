@@ -1,11 +1,12 @@
 //! `--keep`: deletes the backups and segments that no restore of that period needs.
 //!
 //! A backup's age is the log's uptime since then. So neither a clock that jumps nor an outage of
-//! the command makes backups expire.
+//! the command makes backups expire. A backup that was made without `--follow` never expires.
 
 use super::archive::Archive;
 use super::follow::Follower;
 use super::manifest::Manifest;
+use super::pin::Pin;
 use super::{Error, Result};
 use transfer::discard::Proof;
 
@@ -21,17 +22,25 @@ pub(super) fn prune(follower: &Follower, keep: u64) -> Result<()> {
     let archive = &follower.archive;
     let ids = archive.ids()?;
     let Some((base, proof)) = find_base(follower, &ids, keep)? else { return Ok(()) };
-    for id in ids.iter().filter(|id| **id < base.id) {
+    let is_free = |id: &String, pins: &[Pin]| *id < base.id && pins.iter().all(|pin| pin.id != *id);
+    let pins = Pin::current(archive, follower.uptime())?;
+    for id in ids.iter().filter(|id| is_free(id, &pins)) {
         // Only its content proves that a manifest is one.
-        if archive.intact_manifest(id)?.is_some() {
-            archive.delete_backup(id, &proof)?;
+        if archive.intact_manifest(id)?.is_some_and(|manifest| manifest.generation.is_some()) {
+            archive.delete_manifest(id, &proof)?;
         }
     }
-    // An interrupted backup or deletion leaves snapshots without a manifest.
-    for id in archive.snapshot_ids()?.iter().filter(|id| **id < base.id && !ids.contains(id)) {
-        archive.delete_snapshots(id, &proof)?;
+    // A restore may have begun before its manifest was deleted.
+    let pins = Pin::current(archive, follower.uptime())?;
+    let remaining = archive.ids()?;
+    // An interrupted backup or deletion leaves snapshots without a manifest too.
+    for id in archive.snapshot_ids()? {
+        if is_free(&id, &pins) && !remaining.contains(&id) {
+            archive.delete_snapshots(&id, &proof)?;
+        }
     }
-    archive.delete_log_before(base.first_segment, &proof)
+    let first_segment = pins.iter().map(|pin| pin.first_segment).fold(base.first_segment, u64::min);
+    archive.delete_log_before(first_segment, &proof)
 }
 
 /// The newest complete backup of this log that is older than `keep`, and the permission to delete

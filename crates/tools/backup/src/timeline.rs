@@ -56,6 +56,7 @@ pub(super) struct Request<'r> {
 
 /// The backup to begin with, and what follows it.
 pub(super) struct Choice {
+    pub(super) id: String,
     pub(super) manifest: Manifest,
     pub(super) log: Continuation,
 }
@@ -85,11 +86,11 @@ pub(super) fn choose(archive: &Archive, request: &Request) -> Result<Choice> {
     let (id, newest) = pop_newest(archive, &mut ids, request.time)?;
     check_unambiguous(archive, (&id, &newest), &ids, request.time)?;
     if !request.uses_log {
-        return Ok(Choice { manifest: newest, log: Continuation::None });
+        return Ok(Choice { id, manifest: newest, log: Continuation::None });
     }
     if newest.generation.is_some() {
         let generations = Generations::read(archive, [&newest])?;
-        return continue_with_log(archive, newest, &generations, request.time);
+        return continue_with_log(archive, (id, newest), &generations, request.time);
     }
     // The log of an earlier backup may have gone on since this one was made without `--follow`.
     if archive.last_segment()?.is_some() {
@@ -102,12 +103,17 @@ pub(super) fn choose(archive: &Archive, request: &Request) -> Result<Choice> {
             }
             let generations = Generations::read(archive, [&earlier])?;
             if generations.tail(&earlier).is_some_and(|tail| has_passed(&tail.header, &newest)) {
-                return continue_with_log(archive, earlier, &generations, request.time);
+                return continue_with_log(
+                    archive,
+                    (id.clone(), earlier),
+                    &generations,
+                    request.time,
+                );
             }
             break;
         }
     }
-    Ok(Choice { manifest: newest, log: Continuation::None })
+    Ok(Choice { id, manifest: newest, log: Continuation::None })
 }
 
 /// Removes the newest backup up to `time` from `ids`, and all later ones.
@@ -182,6 +188,22 @@ pub(super) fn gap_warning(archive: &Archive, chosen: &Manifest) -> Result<Option
     )))
 }
 
+/// The backup that `--keep` deletes next, if `--follow` is running. It never deletes the newest.
+pub(super) fn next_to_expire(archive: &Archive) -> Result<Option<String>> {
+    let tail = archive.tail(archive.last_segment()?.unwrap_or(0), 1)?;
+    if tail.is_none_or(|tail| tail.header.end + CLOCK_TOLERANCE < clock::system()) {
+        return Ok(None);
+    }
+    let mut expiring = Vec::new();
+    for id in archive.ids()? {
+        if archive.intact_manifest(&id)?.is_some_and(|manifest| manifest.generation.is_some()) {
+            expiring.push(id);
+        }
+    }
+    expiring.pop();
+    Ok(expiring.into_iter().next())
+}
+
 /// Whether the log has all writes of a backup that was made without `--follow`.
 fn has_passed(last: &Header, backup: &Manifest) -> bool {
     if !backup.is_in_sequence() {
@@ -196,7 +218,7 @@ fn has_passed(last: &Header, backup: &Manifest) -> bool {
 
 fn continue_with_log(
     archive: &Archive,
-    manifest: Manifest,
+    (id, manifest): (String, Manifest),
     generations: &Generations,
     time: Option<u64>,
 ) -> Result<Choice> {
@@ -219,7 +241,7 @@ fn continue_with_log(
             )));
         }
     };
-    Ok(Choice { manifest, log })
+    Ok(Choice { id, manifest, log })
 }
 
 /// Passes the segments that continue a backup to `take`, until one reaches the time `until`.

@@ -1,8 +1,9 @@
 //! An S3 store that is slow, down or careless.
 
 use super::{Site, files};
-use crate::support::backup::{at, metric, wait_for_archive};
+use crate::support::backup::{at, metric, restore, wait_for_archive};
 use rustix::process::Signal;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -21,12 +22,66 @@ fn command(bucket: &Bucket, words: &[&str]) -> Command {
     command
 }
 
-fn follow(site: &Site, bucket: &Bucket, more: &[&str]) -> Process {
+fn resume(site: &Site, bucket: &Bucket, more: &[&str]) -> Process {
     let source = at(site.source.port);
     let words = [&["create", "--follow", &source, LOCATION], more].concat();
-    let mut follower = site.dir.spawn(command(bucket, &words));
+    let mut command = command(bucket, &words);
+    command.env("TMPDIR", site.dir.data());
+    site.dir.spawn(command)
+}
+
+fn follow(site: &Site, bucket: &Bucket, more: &[&str]) -> Process {
+    let mut follower = resume(site, bucket, more);
     follower.wait_for_log("Saved").expect("a snapshot");
     follower
+}
+
+/// The segments that wait in `TMPDIR`.
+fn spooled(site: &Site) -> Vec<PathBuf> {
+    let mut all = files(&site.dir.data());
+    all.retain(|file| file.to_string_lossy().contains("holdfast-spool-"));
+    all
+}
+
+/// Makes a write during an outage, and kills the command once that write is in `TMPDIR`.
+fn kill_during_outage(site: &Site, bucket: &Bucket, mut follower: Process) {
+    bucket.is_down.store(true, Relaxed);
+    site.increment();
+    follower.wait_for_log("wait in TMPDIR").expect("a waiting segment");
+    site.increment();
+    // A segment is written as soon as it is large.
+    let before = spooled(site).len();
+    wait_until("a segment after the write's", || {
+        site.source.client().call(&["SET", "large", &"v".repeat(9 << 20)]);
+        spooled(site).len() > before + 4
+    });
+    follower.kill();
+    bucket.is_down.store(false, Relaxed);
+}
+
+#[test]
+fn the_writes_of_an_outage_outlast_a_kill_of_the_command_and_the_loss_of_the_source() {
+    let (mut site, bucket) = start();
+    kill_during_outage(&site, &bucket, follow(&site, &bucket, &[]));
+    site.source.process.kill();
+    resume(&site, &bucket, &[]).wait_for_log("had waited in TMPDIR").expect("an upload");
+    restore(&site.dir, site.target.port, &[], 0);
+    assert_eq!(site.target.client().line("GET count"), "2");
+}
+
+#[test]
+fn waiting_segments_are_not_added_to_a_log_that_has_gone_on_without_them() {
+    let (site, bucket) = start();
+    kill_during_outage(&site, &bucket, follow(&site, &bucket, &[]));
+    // This process has another TMPDIR.
+    let mut other = site.resume(&[]);
+    site.increment();
+    site.wait_until_restorable();
+    other.kill();
+    let mut follower = resume(&site, &bucket, &[]);
+    follower.wait_for_log("no longer fit the log").expect("a rejection");
+    site.increment();
+    site.wait_until_restorable();
 }
 
 #[test]
@@ -63,7 +118,7 @@ fn a_stop_during_an_outage_waits_for_the_upload_unless_it_is_repeated() {
         site.increment();
         follower.wait_for_log("wait in TMPDIR").expect("a waiting segment");
         follower.signal(Signal::TERM);
-        follower.wait_for_log("A second signal discards them").expect("a postponed stop");
+        follower.wait_for_log("A second signal leaves them in TMPDIR").expect("a postponed stop");
     };
     let mut follower = follow(&site, &bucket, &[]);
     stop_during_outage(&mut follower);

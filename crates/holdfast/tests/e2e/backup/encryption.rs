@@ -3,7 +3,7 @@
 use super::{Site, files};
 use crate::support::backup::{at, backup, contents, location, populate, restore, wait_for_archive};
 use std::fs;
-use testkit::{Server, TestDir, tree, wait_until};
+use testkit::{Server, TestDir, wait_until};
 
 /// Public and secret keys that exist only for these tests.
 const OLD: [&str; 2] = [
@@ -91,8 +91,8 @@ fn keys_are_introduced_and_rotated_without_a_gap_and_old_files_expire() {
 #[test]
 fn the_second_format_is_restored() {
     let (server, expected, dir) = (Server::start(), Server::start(), TestDir::new());
-    let fixture = tree::root().join("crates/holdfast/tests/fixtures/backup-2");
-    let (fixture, identity) = (fixture.to_str().expect("text"), key_file(&dir, "key", &[OLD[1]]));
+    let (fixture, identity) =
+        (&super::copy_fixture("backup-2", &dir), key_file(&dir, "key", &[OLD[1]]));
     backup(&["restore", "--users", "--identity", &identity, fixture, &at(server.port)], 0);
     populate(expected.port);
     assert_eq!(contents(server.port), contents(expected.port));

@@ -1,6 +1,6 @@
 //! What a restore says about users, flushes, gaps and expired keys, and how it restores users.
 
-use super::Site;
+use super::{Site, files};
 use crate::support::backup::{at, backup, location, restore, wait_for_archive};
 
 #[test]
@@ -77,7 +77,9 @@ fn the_plan_warns_of_a_backup_that_follows_the_loss_of_the_data() {
     let follower = site.follow(&[]);
     site.source.restart();
     site.wait_for_snapshots(&follower, 2);
-    let output = restore(&site.dir, site.target.port, &["--dry-run"], 0);
+    let newest = files(&site.dir.file("backups/manifests")).pop().expect("a manifest");
+    let id = newest.file_stem().expect("a name").to_string_lossy();
+    let output = restore(&site.dir, site.target.port, &["--dry-run", "--backup", &id], 0);
     let (_, advice) = output.split_once("follows a gap").expect(&output);
     let time = advice.split('\'').nth(1).expect("a time");
     assert!(!restore(&site.dir, site.target.port, &["--time", time], 0).contains("gap"));

@@ -94,7 +94,7 @@ fn rehearse(archive: &Archive, selection: &Selection) -> Result<Report> {
 
 fn restore_and_compare(
     archive: &Archive,
-    Choice { manifest, log }: Choice,
+    Choice { manifest, log, .. }: Choice,
     seed: &Seed,
     began: Instant,
 ) -> Result<Report> {
