@@ -31,6 +31,7 @@ mod deployment;
 mod doctor;
 mod event_log;
 mod failover;
+mod file_modes;
 mod full_sync;
 mod hostile_primary;
 mod identity;

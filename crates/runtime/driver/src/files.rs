@@ -15,11 +15,11 @@ use rustix::fs::{Advice, FlockOperation, fadvise, flock};
 use rustix::io::Errno;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::num::NonZeroU64;
 use std::os::unix::fs::MetadataExt;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -32,6 +32,10 @@ const STRETCH: usize = 128 << 10;
 const REST: u64 = 100;
 /// Writeback starts after this many bytes, so that the next `Sync` does not have to do it all.
 const BATCH: usize = 1 << 20;
+/// No password protects the data in the files, so other users get no access. The umask decides
+/// about the group.
+const FILE_MODE: u32 = 0o660;
+const DIRECTORY_MODE: u32 = 0o770;
 
 /// The driver's handle to the file threads.
 pub(crate) struct Files {
@@ -192,7 +196,7 @@ impl Worker {
             FileOp::CreateDir { path } => {
                 let path = self.dir.join(path);
                 if !path.is_dir() {
-                    fs::create_dir(&path)?;
+                    DirBuilder::new().mode(DIRECTORY_MODE).create(&path)?;
                     sync_parent_dir(&path)?;
                 }
             }
@@ -243,7 +247,7 @@ impl Worker {
             OpenMode::Append | OpenMode::Log => options.read(true).append(true).create(true),
             OpenMode::Create => options.write(true).create(true).truncate(true),
         };
-        let file = options.open(self.dir.join(path))?;
+        let file = options.mode(FILE_MODE).open(self.dir.join(path))?;
         let len = file.metadata()?.len();
         if mode == OpenMode::Log {
             if let Some(asked) = self.logs.take() {
@@ -309,7 +313,7 @@ fn replace(path: &Path, data: &[u8], mode: Option<u32>) -> io::Result<()> {
     let temporary = PathBuf::from(name);
     let written = (|| {
         let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(mode.unwrap_or(0o666));
+        options.write(true).create(true).truncate(true).mode(mode.unwrap_or(FILE_MODE));
         let mut file = options.open(&temporary)?;
         if let Some(allowed) = allowed {
             file.set_permissions(allowed)?;

@@ -5,8 +5,11 @@ use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat, openat};
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
+
+/// The file has all the data, so other users get no access to a new one.
+const MODE: u32 = 0o660;
 
 /// A file that replaces its destination only when it is complete.
 pub(super) struct AtomicFile {
@@ -31,7 +34,8 @@ impl AtomicFile {
             }
             return Ok(AtomicFile { file, path: Some(path) });
         }
-        let file = OpenOptions::new().write(true).create(true).truncate(true).open(&path)?;
+        let file =
+            OpenOptions::new().write(true).create(true).truncate(true).mode(MODE).open(&path)?;
         Ok(AtomicFile { file, path: None })
     }
 
@@ -53,6 +57,6 @@ impl AtomicFile {
 fn nameless(path: &Path) -> io::Result<File> {
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
     let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
-    let mode = Mode::from_raw_mode(0o644);
+    let mode = Mode::from_raw_mode(MODE);
     Ok(File::from(openat(CWD, dir.unwrap_or(Path::new(".")), flags, mode)?))
 }

@@ -9,6 +9,7 @@ use planner::json;
 use planner::{Node, Slots, Topology};
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use transfer::discard::Proof;
@@ -114,7 +115,9 @@ struct Staged(Vec<PathBuf>);
 impl Staged {
     fn write<T>(&mut self, path: PathBuf, fill: impl FnOnce(&mut File) -> Result<T>) -> Result<T> {
         let part = path.with_added_extension("part");
-        let mut file = File::create(&part).map_err(|error| named(&part, &error))?;
+        // The file has all the data of a shard, so other users get no access.
+        let file = File::options().write(true).create(true).truncate(true).mode(0o660).open(&part);
+        let mut file = file.map_err(|error| named(&part, &error))?;
         self.0.push(path);
         let result = fill(&mut file)?;
         file.sync_all().map(|()| result).map_err(|error| named(&part, &error))
