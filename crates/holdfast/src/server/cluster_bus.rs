@@ -92,7 +92,7 @@ pub(crate) fn start(
         address: CONTROL,
         extra_bind: also_at,
         measures_process: false,
-        tls,
+        tls: tls.for_cluster_bus(),
         ..Options::default()
     };
     let mut driver = Driver::new(Cluster::new(setup), options)?;

@@ -70,6 +70,7 @@ mod streams;
 #[path = "../support/mod.rs"]
 mod support;
 mod tls;
+mod tls_names;
 mod tls_proxy;
 mod tools;
 mod transactions;

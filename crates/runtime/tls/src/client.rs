@@ -3,7 +3,7 @@
 use crate::Session;
 use crate::ciphers::Algorithms;
 use crate::files::{Identity, read_trusted};
-use crate::verifier::Verifier;
+use crate::verifier::{NameCheck, Verifier};
 use machine::TlsIdentity;
 use rustls::client::{Resumption, TicketRequest};
 use rustls::pki_types::ServerName;
@@ -12,7 +12,7 @@ use rustls::{ClientConfig, ClientConnection};
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
-use std::{env, io};
+use std::{env, fs, io};
 
 /// Where Linux distributions keep the bundle of public CAs.
 const SYSTEM_BUNDLES: [&str; 4] = [
@@ -25,7 +25,8 @@ const SYSTEM_BUNDLES: [&str; 4] = [
 /// The TLS options of redis-cli. An empty string means that the option is not given.
 #[derive(Clone, Debug, Default)]
 pub struct ClientOptions {
-    /// `--cacert`. Without it and `ca_cert_dir`, the system's CAs are trusted.
+    /// `--cacert`. Without it and `ca_cert_dir`, the system's CAs are trusted. They issue
+    /// certificates to anyone, so the server's must then have the name given to `connect`.
     pub ca_cert_file: String,
     /// `--cacertdir`.
     pub ca_cert_dir: String,
@@ -48,12 +49,26 @@ impl ClientOptions {
         if self.insecure {
             return Client::new(&algorithms, Verifier::insecure(), identity.as_ref());
         }
+        let is_public = trusted.is_empty() || self.names_system_cas();
         if trusted.is_empty() {
             let bundle = SYSTEM_BUNDLES.into_iter().find(|path| Path::new(path).exists());
             let file = env::var("SSL_CERT_FILE").unwrap_or(bundle.unwrap_or_default().into());
             trusted = read_trusted(&file, &env::var("SSL_CERT_DIR").unwrap_or_default())?;
         }
-        Client::new(&algorithms, Verifier::new(trusted, true), identity.as_ref())
+        let names = if is_public { NameCheck::Host } else { NameCheck::None };
+        Client::new(&algorithms, Verifier::new(trusted, true).with_names(names), identity.as_ref())
+    }
+
+    /// Whether `--cacert` is the system's bundle, or `--cacertdir` its directory.
+    fn names_system_cas(&self) -> bool {
+        let is_same = |given: &str, system: &Path| {
+            let paths = fs::canonicalize(given).ok().zip(fs::canonicalize(system).ok());
+            paths.is_some_and(|(given, system)| given == system)
+        };
+        SYSTEM_BUNDLES.into_iter().map(Path::new).any(|bundle| {
+            is_same(&self.ca_cert_file, bundle)
+                || bundle.parent().is_some_and(|dir| is_same(&self.ca_cert_dir, dir))
+        })
     }
 }
 

@@ -1,11 +1,10 @@
 //! The TLS configuration of a server process, which can be replaced while it runs.
 
-use crate::chain::TrustStore;
 use crate::ciphers::Algorithms;
 use crate::error::{failure, from_rustls};
 use crate::files::{Identity, info, read_trusted};
 use crate::tickets::ExpiringTickets;
-use crate::verifier::Verifier;
+use crate::verifier::{NameCheck, Verifier};
 use crate::{Client, Session};
 use machine::{ClientAuth, TlsInfo, TlsLoaded, TlsSettings};
 use rustls::server::NoServerSessionStorage;
@@ -16,15 +15,37 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The current configuration; initially none. Clones share it.
 #[derive(Clone, Default)]
-pub struct Context(Arc<Mutex<Configs>>);
+pub struct Context {
+    configs: Arc<Mutex<Configs>>,
+    /// The check of other servers.
+    peer_names: NameCheck,
+    /// Its listeners are for other servers, and not for clients.
+    is_cluster_bus: bool,
+}
 
 #[derive(Default)]
 struct Configs {
     server: Option<Arc<ServerConfig>>,
+    /// Takes the place of `server` on the cluster bus.
+    bus: Option<Arc<ServerConfig>>,
     client: Option<Client>,
 }
 
 impl Context {
+    /// A context for the value of `tls-expected-peer-name`. Unless that is empty, each server to
+    /// which the process connects must have a certificate for one of its names.
+    pub fn expecting(peer_names: &str) -> Self {
+        let names = Vec::from_iter(peer_names.split_whitespace().map(String::from));
+        let peer_names = if names.is_empty() { NameCheck::None } else { NameCheck::OneOf(names) };
+        Context { peer_names, ..Context::default() }
+    }
+
+    /// The same context, which also expects those names on the connections that it accepts.
+    #[must_use]
+    pub fn for_cluster_bus(self) -> Self {
+        Context { is_cluster_bus: true, ..self }
+    }
+
     /// Reads the files and uses them for later handshakes. An error changes nothing.
     pub fn load(&self, settings: &TlsSettings) -> TlsLoaded {
         let TlsSettings { protocols, ciphers, ciphersuites, .. } = settings;
@@ -42,13 +63,24 @@ impl Context {
                         tls-cluster, tls-replication or tls-auth-clients are enabled!"
                 .into());
         }
-        let accepting =
-            server.as_ref().map(|own| server_config(settings, &algorithms, own, &trusted));
-        let accepting = accepting.transpose().map_err(|error| error.to_string())?;
+        let accepting = |verifier: Option<Verifier>| {
+            let config =
+                server.as_ref().map(|own| server_config(settings, &algorithms, own, verifier));
+            config.transpose().map(|config| config.map(Arc::new)).map_err(|error| error.to_string())
+        };
+        let for_clients = accepting(match settings.auth_clients {
+            ClientAuth::No => None,
+            auth => Some(Verifier::new(trusted.clone(), auth == ClientAuth::Yes)),
+        })?;
+        let of_peers = || Verifier::new(trusted.clone(), true).with_names(self.peer_names.clone());
+        let bus = match self.peer_names {
+            NameCheck::None => for_clients.clone(),
+            _ => accepting(Some(of_peers()))?,
+        };
         let ca = trusted.certificates().map(info).min_by_key(|ca| ca.not_after_s);
         let identity = client.as_ref().or(server.as_ref());
-        let connecting = Client::new(&algorithms, Verifier::new(trusted, true), identity)?;
-        *self.configs() = Configs { server: accepting.map(Arc::new), client: Some(connecting) };
+        let connecting = Client::new(&algorithms, of_peers(), identity)?;
+        *self.configs() = Configs { server: for_clients, bus, client: Some(connecting) };
         let warnings = server.iter().chain(&client).filter_map(|own| own.warning.clone()).collect();
         let [server, client] = [server, client].map(|own| own.map(|own| own.info));
         Ok(TlsInfo { server, client, ca, warnings })
@@ -61,7 +93,11 @@ impl Context {
 
     /// Starts the server side of a handshake.
     pub fn accept(&self) -> io::Result<Session> {
-        let config = self.configs().server.clone();
+        let config = if self.is_cluster_bus {
+            self.configs().bus.clone()
+        } else {
+            self.configs().server.clone()
+        };
         let config = config.ok_or_else(|| failure("no tls-cert-file is configured"))?;
         Ok(Session::new(ServerConnection::new(config).map_err(from_rustls)?.into()))
     }
@@ -73,7 +109,7 @@ impl Context {
     }
 
     fn configs(&self) -> MutexGuard<'_, Configs> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.configs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -81,16 +117,13 @@ fn server_config(
     settings: &TlsSettings,
     algorithms: &Algorithms,
     identity: &Identity,
-    trusted: &TrustStore,
+    verifier: Option<Verifier>,
 ) -> Result<ServerConfig, rustls::Error> {
     let builder = ServerConfig::builder_with_provider(algorithms.provider.clone())
         .with_protocol_versions(&algorithms.versions)?;
-    let builder = match settings.auth_clients {
-        ClientAuth::No => builder.with_no_client_auth(),
-        auth => {
-            let verifier = Verifier::new(trusted.clone(), auth == ClientAuth::Yes);
-            builder.with_client_cert_verifier(Arc::new(verifier))
-        }
+    let builder = match verifier {
+        None => builder.with_no_client_auth(),
+        Some(verifier) => builder.with_client_cert_verifier(Arc::new(verifier)),
     };
     let mut config =
         builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity.key.clone())));

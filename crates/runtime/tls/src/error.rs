@@ -80,6 +80,9 @@ pub(crate) fn from_rustls(error: Error) -> io::Error {
         Error::AlertReceived(Alert::UnsupportedCertificate) => {
             "the peer rejected the certificate presented to it; check its extendedKeyUsage"
         }
+        Error::AlertReceived(Alert::BadCertificate) => {
+            "the peer rejected the certificate presented to it; check the names that it expects"
+        }
         Error::AlertReceived(Alert::HandshakeFailure) => {
             "the peer aborted the handshake; it requires a client certificate or other ciphers"
         }

@@ -5,7 +5,8 @@
 //! [`Stream`] is a blocking connection, and [`Authority`] issues certificates.
 //!
 //! A peer's certificate chain is verified against the configured CAs. As in Redis, its host name is
-//! not: nodes address each other by IP, and share certificates.
+//! not: nodes address each other by IP, and share certificates. The exceptions are a tool that
+//! trusts the system's CAs, and a server with `tls-expected-peer-name`.
 
 mod authority;
 mod chain;

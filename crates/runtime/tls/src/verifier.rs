@@ -27,6 +27,19 @@ pub(crate) struct Verifier {
     trusted: Option<TrustStore>,
     algorithms: WebPkiSupportedAlgorithms,
     requires_client_certificate: bool,
+    names: NameCheck,
+}
+
+/// The name that a peer's certificate must have.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum NameCheck {
+    /// Any: a private CA issues certificates only to the deployment.
+    #[default]
+    None,
+    /// The name to which the client has connected.
+    Host,
+    /// One of the names in `tls-expected-peer-name`.
+    OneOf(Vec<String>),
 }
 
 type Signed = Result<HandshakeSignatureValid, Error>;
@@ -42,7 +55,30 @@ impl Verifier {
 
     pub(crate) fn insecure() -> Self {
         let algorithms = crate::ciphers::provider().signature_verification_algorithms;
-        Verifier { trusted: None, algorithms, requires_client_certificate: true }
+        let names = NameCheck::None;
+        Verifier { trusted: None, algorithms, requires_client_certificate: true, names }
+    }
+
+    pub(crate) fn with_names(self, names: NameCheck) -> Self {
+        Verifier { names, ..self }
+    }
+
+    /// `host` is the name to which this side has connected, if it is the client.
+    fn verify_name(&self, leaf: &[u8], host: &str) -> Result<(), Error> {
+        let has = |name: &str| Certificate::parse(leaf).is_some_and(|leaf| leaf.is_for(name));
+        let reason = match &self.names {
+            NameCheck::Host if !has(host) => format!(
+                "the certificate is not valid for '{host}'; give its name with --sni, or a private \
+                 CA with --cacert"
+            ),
+            NameCheck::OneOf(names) if !names.iter().any(|name| has(name)) => format!(
+                "the certificate has none of the names in tls-expected-peer-name ({})",
+                names.join(" ")
+            ),
+            _ => return Ok(()),
+        };
+        REJECTION.set(Some(reason));
+        Err(CertificateError::NotValidForName.into())
     }
 
     fn verify_chain(
@@ -93,11 +129,12 @@ impl ServerCertVerifier for Verifier {
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        _name: &ServerName<'_>,
+        name: &ServerName<'_>,
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         self.verify_chain(Role::Server, leaf, intermediates, now)?;
+        self.verify_name(leaf, &name.to_str())?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -141,6 +178,7 @@ impl ClientCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         self.verify_chain(Role::Client, leaf, intermediates, now)?;
+        self.verify_name(leaf, "")?;
         Ok(ClientCertVerified::assertion())
     }
 

@@ -3,6 +3,7 @@
 
 use aws_lc_sys as lc;
 use std::ffi::{c_int, c_long};
+use std::net::IpAddr;
 use std::ptr::{NonNull, null, null_mut};
 
 /// The side of a connection that a certificate authenticates.
@@ -154,6 +155,33 @@ impl Certificate {
             };
             elements(names.get().cast()).filter_map(uri).collect()
         }
+    }
+
+    /// Whether it is valid for this host name or IP address. As in OpenSSL, the common name counts
+    /// only if the certificate has no DNS name among its alternative names.
+    pub(crate) fn is_for(&self, host: &str) -> bool {
+        let octets = match host.parse() {
+            Ok(IpAddr::V4(address)) => Some(address.octets().to_vec()),
+            Ok(IpAddr::V6(address)) => Some(address.octets().to_vec()),
+            Err(_) => None,
+        };
+        let name = host.trim_end_matches('.');
+        let flags = lc::X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS as _;
+        // SAFETY: the certificate is valid, each pointer comes with its length, and the pointer
+        // that is null is optional.
+        let result = unsafe {
+            match octets {
+                Some(octets) => lc::X509_check_ip(self.get(), octets.as_ptr(), octets.len(), 0),
+                // AWS-LC would take a length of 0 for a string that ends with a null byte.
+                None if name.is_empty() => 0,
+                None => {
+                    let text = name.as_ptr().cast();
+                    lc::X509_check_host(self.get(), text, name.len(), flags, null_mut())
+                }
+            }
+        };
+        clear_errors();
+        result == 1
     }
 
     /// The `pathlen` of basicConstraints.

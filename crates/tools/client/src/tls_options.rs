@@ -23,7 +23,8 @@ pub struct TlsOptions {
     /// Private key of the client certificate
     #[arg(long, value_name = "FILE")]
     pub key: Option<String>,
-    /// Server name to send in the handshake, instead of the host name
+    /// Server name to send in the handshake, instead of the host name. With the system's CAs, the
+    /// certificate must have this name
     #[arg(long, value_name = "HOST")]
     pub sni: Option<String>,
     /// Do not verify the server's certificate

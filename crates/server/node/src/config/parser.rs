@@ -349,7 +349,7 @@ mod tests {
         assert_eq!(settings(defaults).err(), None);
         for (line, reason) in [
             ("preload-file rdb:/tmp/dump.rdb", "put the files into 'dir'"),
-            ("tls-expected-peer-name redis.internal", "the names of peers are not checked"),
+            ("tls-expected-peer-name ' '", "contains no usable name"),
         ] {
             assert!(settings(line.as_bytes()).unwrap_err().contains(reason), "{line}");
         }

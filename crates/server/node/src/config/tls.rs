@@ -1,7 +1,7 @@
 //! TLS directives, and the ports that depend on them.
 
-use super::Config;
 use super::field::Text;
+use super::{Config, ConfigError, kind};
 use machine::{ClientAuth, TlsSettings};
 use session::tls::CertificateUser;
 
@@ -18,6 +18,8 @@ pub struct Tls {
     pub cluster: bool,
     /// `tls-auto-reload-interval`, in seconds; 0: off.
     pub reload_interval: u64,
+    /// `tls-expected-peer-name`: names that are separated by spaces.
+    pub expected_peer_names: String,
     /// The files, protocols and ciphers.
     pub(super) files: TlsSettings,
 }
@@ -38,6 +40,19 @@ impl Tls {
             self.settings().is_some_and(|settings| settings.server.cert_file.is_empty());
         if is_missing { Err("No tls-cert-file configured!") } else { Ok(()) }
     }
+}
+
+/// Validates `tls-expected-peer-name`, with Redis's messages.
+pub(super) fn peer_names(_current: &str, words: &[&str]) -> Result<String, ConfigError> {
+    let names = kind::one(words)?;
+    let problem = if names.chars().any(|character| character != ' ' && character.is_whitespace()) {
+        "must not contain whitespace other than spaces separating names"
+    } else if !names.is_empty() && names.trim().is_empty() {
+        "contains no usable name"
+    } else {
+        return Ok(names.into());
+    };
+    Err(format!("tls-expected-peer-name {problem}; use an empty string to disable it"))
 }
 
 impl Config {

@@ -53,8 +53,14 @@ pub(super) const ROWS: &[Directive] = &[
         "128",
         slot!(latency.entry.arg_bytes),
     ),
-    rejected("tls-expected-peer-name", Kind::Text, "", "the names of peers are not checked")
-        .hidden(),
+    supported(
+        "tls-expected-peer-name",
+        Kind::Special(super::super::tls::peer_names),
+        "",
+        slot!(tls.expected_peer_names),
+    )
+    .fixed()
+    .hidden(),
     not_applicable(
         "vset-force-single-threaded-execution",
         Kind::Bool,
