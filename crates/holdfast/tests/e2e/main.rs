@@ -60,6 +60,7 @@ mod replica_divergence;
 mod replication;
 mod replies;
 mod restart;
+mod restricted_users;
 mod saving;
 mod sentinel_process;
 mod session;

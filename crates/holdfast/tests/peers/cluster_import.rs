@@ -98,7 +98,7 @@ fn a_pool_is_imported_under_load_without_data_loss() {
     assert!(said.contains("Left behind: 2 keys"), "{said}");
     drop(servers);
     // The check reads a counter before it increments it.
-    let counters = (0..1000).map(|n| format!("GET key_{n}"));
+    let counters = (0..1000).map(|n| format!("GET holdfast:check:{n}"));
     for (before, counter) in counters.map(|line| (client.line(&line), line)).collect::<Vec<_>>() {
         wait_until("it is checked", || client.line(&counter) != before);
     }

@@ -164,7 +164,7 @@ impl Mixed {
     fn content(&self, index: usize) -> Vec<String> {
         let mut client = self.nodes[index].client();
         assert_eq!(client.line("READONLY"), "+OK");
-        let lines: Vec<String> = (0..1000).map(|n| format!("GET key_{n}")).collect();
+        let lines: Vec<String> = (0..1000).map(|n| format!("GET holdfast:check:{n}")).collect();
         let replies = lines.iter().zip(client.lines(&lines));
         let here = replies.filter(|(_, reply)| !reply.starts_with("-MOVED"));
         let here: Vec<String> = here.map(|(line, reply)| format!("{line} {reply}")).collect();

@@ -20,6 +20,7 @@ mod persistence;
 mod proxied;
 mod pubsub;
 mod replication;
+mod secrets;
 mod sentinel;
 mod slot_migration;
 mod slot_stats;
@@ -32,6 +33,7 @@ use crate::request::RequestContext;
 use ::lossless::is_witness_request;
 use authority::discard::Proof;
 use machine::{Action, Out};
+use secrets::Permissions;
 use session::Session;
 use store::events::Event;
 use wire::command::{self, CommandId};
@@ -40,6 +42,30 @@ use wire::reply::Reply;
 impl Node {
     /// Runs a server command.
     pub(crate) fn run_server_command(
+        &mut self,
+        id: CommandId,
+        session: &mut Session,
+        args: &[&[u8]],
+        cx: &mut RequestContext<'_>,
+    ) {
+        if !secrets::shows_hashes(id) {
+            return self.dispatch_server_command(id, session, args, cx);
+        }
+        let permissions =
+            Permissions { user: session.user(), databases: self.databases_of(session) };
+        if id == CommandId::DeploymentSettings
+            && let Err(denial) = permissions.check_settings_action(&args[2..])
+        {
+            return Reply::new(cx.buffer, session.protocol).error(&denial);
+        }
+        let (may_read_hashes, start) = (permissions.may_read_hashes(), cx.buffer.len());
+        self.dispatch_server_command(id, session, args, cx);
+        if !may_read_hashes {
+            secrets::mask_hashes(&mut cx.buffer[start..]);
+        }
+    }
+
+    fn dispatch_server_command(
         &mut self,
         id: CommandId,
         session: &mut Session,
@@ -65,7 +91,11 @@ impl Node {
                 let text = self.info(&args[1..], Some(session), now, cx.out);
                 reply.verbatim(*b"txt", text.as_bytes());
             }
-            CommandId::ConfigGet => config::get(&self.settings(), &args[2..], reply),
+            CommandId::ConfigGet => {
+                let databases = self.databases_of(session);
+                let permissions = Permissions { user: session.user(), databases };
+                config::get(&self.settings(), &args[2..], &permissions, reply);
+            }
             CommandId::ConfigResetstat => {
                 self.reset_statistics(cx.out);
                 reply.ok();

@@ -144,6 +144,9 @@ impl ConnectionOptions {
         };
         let user = self.user.clone().map(OsString::into_vec);
         let user = user.or_else(|| self.uri.as_ref()?.user.clone());
+        // That variable names the user of REDISCLI_AUTH, and of no other password.
+        let variable = env::var_os("HOLDFAST_USER").filter(|_| !self.has_password());
+        let user = user.or(variable.map(OsString::into_vec));
         // `redis://:password@host` has an empty user, which means the default user.
         let user = user.filter(|user| !user.is_empty());
         Ok(password.map(|password| Credentials { user, password }))

@@ -7,10 +7,12 @@ use testkit::{Pty, holdfast_command};
 
 pub(super) fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
-    let port = owner(sandbox, 7000, "key_217")?;
-    let value = || anyhow::Ok(sandbox.query(port, "get key_217")?.parse::<u64>().unwrap_or(0));
+    let port = owner(sandbox, 7000, "holdfast:check:217")?;
+    let value =
+        || anyhow::Ok(sandbox.query(port, "get holdfast:check:217")?.parse::<u64>().unwrap_or(0));
     // GETSET is like the tutorial's `set key_217 0`, but returns the value that is lost.
-    for (line, code) in [("getset key_217 0", 1), ("incrby key_217 1000", 0)] {
+    for (line, code) in [("getset holdfast:check:217 0", 1), ("incrby holdfast:check:217 1000", 0)]
+    {
         let before = value()?;
         let arguments = ["check", "127.0.0.1", "7000", "--timeout-ms", "10000"];
         let mut check = Pty::spawn(holdfast_command(&arguments))?;

@@ -1,5 +1,6 @@
 //! CONFIG GET, SET and REWRITE.
 
+use super::secrets::Permissions;
 use crate::config::{Access, Change, Config, ConfigSet, Directive, Extent, find, matching};
 use crate::listeners::{rebind_error, rebound_directive};
 use crate::node::Node;
@@ -335,11 +336,20 @@ fn tls_error(changes: &[Change]) -> String {
     format!("{FAILED} '{name}') - Unable to update TLS configuration. Check server logs.")
 }
 
-/// CONFIG GET.
-pub(super) fn get(config: &Config, patterns: &[&[u8]], reply: &mut Reply<'_>) {
+/// CONFIG GET. It omits the passwords that the user may not read, because a program would take a
+/// placeholder for the password.
+pub(super) fn get(
+    config: &Config,
+    patterns: &[&[u8]],
+    permissions: &Permissions<'_>,
+    reply: &mut Reply<'_>,
+) {
     let mut found = std::collections::BTreeMap::new();
     for pattern in patterns {
         found.extend(matching(pattern));
+    }
+    if !permissions.may_read_passwords() {
+        found.retain(|_, directive| !directive.is_secret());
     }
     reply.map(found.len());
     for (name, directive) in found {

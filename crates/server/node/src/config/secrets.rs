@@ -1,6 +1,17 @@
-//! Keeps passwords out of configuration errors and the process title.
+//! Keeps passwords out of configuration errors, the process title and CONFIG GET.
 
-use super::lines_of_arguments;
+use super::{Directive, lines_of_arguments};
+
+impl Directive {
+    /// Whether its value is a password or a passphrase.
+    pub(crate) fn is_secret(&self) -> bool {
+        is_secret(self.name)
+    }
+}
+
+fn is_secret(name: &str) -> bool {
+    name.contains("pass") || name.ends_with("auth")
+}
 
 /// Whether command-line flags contain a password.
 pub fn has_secret_argument<A: AsRef<[u8]>>(args: &[A]) -> bool {
@@ -23,7 +34,6 @@ pub(super) fn redacted_line(line: &[u8], hint: Option<&str>) -> String {
 fn public_words(line: &str) -> Option<usize> {
     let line = line.to_ascii_lowercase();
     let words: Vec<&str> = split(&line).map(|word| word.trim_matches(['"', '\'', ':'])).collect();
-    let is_secret = |name: &str| name.contains("pass") || name.ends_with("auth");
     let is_password_rule =
         |word: &&str| word.starts_with('>') || word.starts_with('#') && word.len() > 64;
     match words[..] {

@@ -21,7 +21,7 @@ impl Node {
     }
 
     #[inline]
-    pub(super) fn databases_of(&self, session: &Session) -> Databases {
+    pub(crate) fn databases_of(&self, session: &Session) -> Databases {
         Databases::of(session, self.data.keyspace.databases())
     }
 

@@ -17,7 +17,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use wire::value::Value;
 
-/// Counters: `key_0` to `key_999`.
+/// The counters are named by this prefix and a number, so that they are not an application's keys.
+const PREFIX: &str = "holdfast:check:";
+/// The number of counters.
 const KEYS: usize = 1000;
 /// Pause after an error.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -108,7 +110,7 @@ impl Worker {
         let mine = (number..KEYS).step_by(of);
         Worker {
             counters: mine
-                .map(|i| Counter { key: format!("key_{i}"), ..Counter::default() })
+                .map(|i| Counter { key: format!("{PREFIX}{i}"), ..Counter::default() })
                 .collect(),
             down: vec![None; route.parts()],
             route,
