@@ -6,6 +6,7 @@ mod data_files;
 mod declaration;
 mod lease_keeper;
 mod sentinel;
+mod set_aside_files;
 mod settings;
 mod shared_settings;
 pub(crate) mod supervisor;
@@ -263,6 +264,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let post = Mailboxes::new();
     let control = config.cluster.enabled.then(|| cluster_bus::setup(&config, seed));
     prepare_threads(&config, &mut log()?);
+    set_aside_files::watch(&config, post.clone())?;
     if let Some(setup) = &control {
         cluster_bus::await_port(setup, &config, &mut log()?)?;
     }

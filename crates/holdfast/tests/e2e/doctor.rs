@@ -14,7 +14,11 @@ use testkit::{Outcome, Program, Relay, Server, TIMEOUT, holdfast_command, ports,
 fn a_crash_is_explained_after_the_primary_has_returned() {
     let up = Up::with_node_timeout(LONG_NODE_TIMEOUT_MS);
     let (status, report) = doctor(up.port, &[]);
-    assert_eq!((status, column(&report["risks"], "check")), (0, vec!["same-host"]), "{report:#}");
+    assert_eq!(
+        (status, column(&report["risks"], "check")),
+        (0, vec!["same-host", "asynchronous"]),
+        "{report:#}"
+    );
     assert_eq!(report["failovers"], json!([]));
     let replica = up.replica_of(0);
     rustix::process::kill_process(up.pid(0), Signal::KILL).unwrap();

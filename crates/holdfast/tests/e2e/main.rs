@@ -17,6 +17,7 @@ mod bench;
 mod binary;
 mod blocked_clients;
 mod check_aof;
+mod checklist;
 mod clients;
 mod cluster;
 mod cluster_databases;

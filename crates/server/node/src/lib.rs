@@ -43,6 +43,7 @@ mod reply_table;
 mod request;
 mod retirements;
 mod scripting;
+mod set_aside_files;
 mod shared_settings;
 mod shutdown;
 mod slot_jobs;
@@ -53,6 +54,7 @@ pub use fresh_start::FreshStart;
 pub use lossless::LeaseKeeper;
 pub use node::{Node, Setup};
 pub use recovery::{DataFile, Stamp, newer_data_file, restart_record_name};
+pub use set_aside_files::SetAsideFiles;
 pub use shared_settings::SharedSettings;
 
 use wire::{REDIS_VERSION, VERSION};

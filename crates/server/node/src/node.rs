@@ -25,6 +25,7 @@ use crate::reply_table::ReplyTable;
 use crate::request::{CommandDispatch, ParsedInput, specs};
 use crate::retirements::Retirements;
 use crate::scripting::Scripting;
+use crate::set_aside_files::SetAsideFiles;
 use crate::shared_settings::{Changes, SharedSettings, TrustCode, Verification};
 use crate::shutdown::Shutdown;
 use crate::slot_jobs::{ShardMarkers, SlotClaims, SlotExport, SlotImport, SlotJobs, SlotPause};
@@ -117,6 +118,7 @@ pub struct Node {
     pub(crate) snapshot: Snapshot,
     pub(crate) files: Persistence,
     pub(crate) file_ids: FileIds,
+    pub(crate) set_aside_files: SetAsideFiles,
     pub(crate) shutdown: Shutdown,
 
     // Replication and cluster.
@@ -205,6 +207,7 @@ impl Node {
             random,
             started: Instant::default(),
             metrics: ProcessMetrics::default(),
+            set_aside_files: SetAsideFiles::default(),
             turn_began: Instant::default(),
             next_cron: Instant::default(),
             specs: specs(),
@@ -732,7 +735,10 @@ impl Machine for Node {
             Event::Message { message, .. } if message.is::<connector::ClientsMoved>() => {
                 self.shutdown.on_clients_moved(now.mono);
             }
-            Event::Message { message, .. } => self.on_control_message(message, now, out),
+            Event::Message { message, .. } => match message.downcast::<SetAsideFiles>() {
+                Ok(files) => self.set_aside_files = *files,
+                Err(message) => self.on_control_message(message, now, out),
+            },
             // Both are sent only on request, and the node never requests them.
             Event::HalfClosed { .. } | Event::Program { .. } => {}
         }

@@ -101,6 +101,11 @@ impl ReplicaLinks {
         std::mem::take(&mut self.attached)
     }
 
+    /// The number of backups and mirrors that read the replication stream.
+    pub(crate) fn backups(&self) -> usize {
+        self.replicas.readers().count() - self.replicas.iter().count()
+    }
+
     /// Whether any replica or backup reads the replication stream.
     pub(crate) fn has_readers(&self) -> bool {
         self.replicas.readers().next().is_some()

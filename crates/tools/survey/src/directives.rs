@@ -30,5 +30,13 @@ pub(crate) const NO_FAILOVER: &str = "cluster-replica-no-failover";
 /// The names for CONFIG GET.
 pub(crate) fn all() -> Vec<&'static str> {
     let others = [NO_FAILOVER, "lossless", "lossless-witnesses", "masteruser"];
-    [&SECRETS[..], &PER_SHARD, &PER_CLUSTER, &others].concat()
+    let checklist = [
+        "deployment-replicas",
+        "lossless-auto-takeover",
+        "maxmemory-clients",
+        "metrics-port",
+        "proxy-port",
+        "tls-replication",
+    ];
+    [&SECRETS[..], &PER_SHARD, &PER_CLUSTER, &others, &checklist].concat()
 }

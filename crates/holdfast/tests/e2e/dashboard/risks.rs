@@ -16,7 +16,8 @@ fn users_and_passwords_that_would_fail_later_are_found() {
     let findings = || {
         let (_, report) = doctor(primary.port, &["-a", "pw"]);
         let mut messages = column(&report["risks"], "message");
-        messages.retain(|message| !message.starts_with("All 2 nodes"));
+        let of_the_setup = ["All 2 nodes", "The replication of"];
+        messages.retain(|message| !of_the_setup.iter().any(|start| message.starts_with(start)));
         messages.join(" ").replace(&local(replica.port), "REPLICA")
     };
     assert_eq!(findings(), "");

@@ -93,13 +93,19 @@ impl Node {
         match name {
             "server" => self.server_section(now, &mut field),
             "clients" => self.clients_section(asking, out, &mut field),
-            "memory" => memory.section(&self.config, &mut field),
+            "memory" => {
+                memory.section(&self.config, &mut field);
+                if let Some(limit) = self.metrics.capacity.cgroup {
+                    field("cgroup_memory_limit", &limit);
+                }
+            }
             "persistence" => {
                 self.persistence_section(now, &mut field);
                 let unsaved = self.unsaved_state_files();
                 if !unsaved.is_empty() {
                     field("unsaved_state_files", &unsaved.join(","));
                 }
+                self.set_aside_files.info(&mut field);
             }
             "stats" => self.stats_section(now, &mut field),
             "replication" => {
@@ -120,7 +126,11 @@ impl Node {
             // Modules are not supported.
             "modules" => {}
             "cluster" => field("cluster_enabled", &u8::from(self.clustering.is_some())),
-            "deployment" => self.deployment_section(now, &mut field),
+            "deployment" => {
+                self.deployment_section(now, &mut field);
+                field("deployment_min_replicas", &self.min_replicas());
+                field("deployment_backups", &self.replica_links.backups());
+            }
             _ => self.keyspace_section(now, &mut field),
         }
     }

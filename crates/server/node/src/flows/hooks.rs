@@ -37,7 +37,7 @@ impl Node {
             failover: _, recovery: _, rescue: _, command_logs: _,
             slot_stats: _, event_log: _, slot_jobs: _, slot_markers: _, slot_export: _,
             slot_claims: _, role: _, manager: _, member: _, shared: _, provisional: _, reliance: _,
-            trust_code: _,
+            trust_code: _, set_aside_files: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -100,7 +100,7 @@ impl Node {
             listings: _, monitors: _, subscriptions: _, tracking: _, current_client: _,
             rewriting: _, oom: _, file_ids: _, rescue: _, slot_stats: _,
             acl: _, witness: _, slot_jobs: _, slot_markers: _, role: _, replays: _,
-            shared: _, provisional: _, reliance: _, trust_code: _,
+            shared: _, provisional: _, reliance: _, trust_code: _, set_aside_files: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         let deadlines = [

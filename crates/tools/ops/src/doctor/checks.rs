@@ -1,6 +1,7 @@
 //! The risks that `doctor` looks for. Each check is a function of the deployment.
 
 mod access;
+mod checklist;
 mod configuration;
 mod health;
 mod lossless;
@@ -55,6 +56,7 @@ pub fn risks(deployment: &Deployment) -> Vec<Risk> {
     placement::check(&mut report);
     configuration::check(&mut report);
     access::check(&mut report);
+    checklist::check(&mut report);
     report.risks.sort_by_key(|risk| risk.severity);
     report.risks
 }
