@@ -4,6 +4,7 @@ use crate::support::cluster::Up;
 use rustix::process::{Pid, Signal, kill_process};
 use std::net::TcpListener;
 use std::path::Path;
+use testkit::client::Client;
 use testkit::{Outcome, Server, TestDir, holdfast, holdfast_command, ports, wait_until};
 
 /// Runs `up`, expects it to fail, and returns its message.
@@ -109,4 +110,40 @@ fn all_nodes_may_be_killed_at_once() {
         let kept = (0..6).any(|node| up.query(node, &["get", key]).trim() == "kept");
         assert!(kept, "{key} is gone");
     }
+}
+
+/// Starts `up` without options, and stops it after `use_it` has had its proxy port.
+fn run_bare(dir: TestDir, port: u16, use_it: impl FnOnce(&Up, &mut Client)) -> TestDir {
+    let mut up = Up::spawn_as_given(dir, port, &[]).ready();
+    use_it(&up, &mut Client::connect(port + 500));
+    up.process.signal(Signal::TERM);
+    assert!(up.process.wait().success());
+    up.dir
+}
+
+#[test]
+fn a_new_cluster_manages_itself_and_resumes() {
+    let port = ports::reserve_range(10);
+    let dir = run_bare(TestDir::new(), port, |up, proxy| {
+        for node in 0..6 {
+            let info = up.query(node, &["info"]);
+            assert!(info.contains("deployment_state:ok") && info.contains("lossless:ok"), "{info}");
+        }
+        proxy.ok("SET kept yes");
+    });
+    let said = refused(&dir.data(), &["--port", &port.to_string(), "--manual"]);
+    assert!(said.contains("holds a self-managing cluster"), "{said}");
+    run_bare(dir, port, |_, proxy| proxy.repeat_until("GET kept", "yes"));
+}
+
+#[test]
+fn the_directory_of_a_manual_cluster_resumes_as_one() {
+    let mut up = Up::start();
+    Client::connect(up.port + 500).ok("SET kept yes");
+    up.process.signal(Signal::TERM);
+    assert!(up.process.wait().success());
+    run_bare(up.dir, up.port, |up, proxy| {
+        assert!(!up.query(0, &["info"]).contains("deployment_name"));
+        proxy.repeat_until("GET kept", "yes");
+    });
 }

@@ -35,8 +35,15 @@ impl Up {
         Self::spawn(TestDir::new(), ports::reserve_range(10), options).ready()
     }
 
-    /// Starts it without waiting.
+    /// Starts it without waiting. A cluster is a manual one, which a test can reshape.
     pub(crate) fn spawn(dir: TestDir, port: u16, options: &[&str]) -> Self {
+        let is_cluster = !options.iter().any(|word| ["--sentinel", "--replica-set"].contains(word));
+        let manual: &[&str] = if is_cluster { &["--manual"] } else { &[] };
+        Self::spawn_as_given(dir, port, &[manual, options].concat())
+    }
+
+    /// The same with only these options.
+    pub(crate) fn spawn_as_given(dir: TestDir, port: u16, options: &[&str]) -> Self {
         let mut command = Command::new(holdfast());
         command.args(["up", "--port", &port.to_string(), "--dir"]).arg(dir.data()).args(options);
         Up { process: dir.spawn(command).terminate_on_drop(), dir, port }

@@ -49,7 +49,8 @@ pub(super) fn script(sandbox: &mut Sandbox) -> Result<()> {
     let is_expected = |rest: &str| rest.is_empty() || rest.contains("Address already in use");
     ensure!(rest.is_some_and(is_expected), "{said}");
 
-    let mut command = holdfast_command(&["up", "--port", &SCRIPT_PORT.to_string(), "--dir"]);
+    let mut command =
+        holdfast_command(&["up", "--manual", "--port", &SCRIPT_PORT.to_string(), "--dir"]);
     command.arg(sandbox.path("up"));
     let mut up = Pty::spawn(command)?;
     up.expect("redis-cli -c")?;

@@ -1,8 +1,10 @@
-//! `holdfast up`: runs and supervises a local cluster in the foreground. The other topologies are
+//! `holdfast up`: runs and supervises a local cluster in the foreground. It manages itself, unless
+//! it has `--manual` or was created that way. The other topologies are
 //! in `replica_set` and `sentinel_group`.
 
 mod access;
 mod data_dir;
+mod deployment;
 mod lossless;
 mod process;
 mod replica_set;
@@ -54,7 +56,11 @@ pub struct Options {
     /// Run three servers that elect their primary, instead of a cluster. It is always lossless
     #[arg(long, conflicts_with_all = ["sentinel", "primaries", "replicas", "node_timeout"])]
     replica_set: bool,
-    /// Lose no acknowledged write in a failover. It also sets appendfsync always
+    /// Run a manual cluster, which replicates asynchronously and is changed with 'holdfast cluster'
+    #[arg(long, conflicts_with_all = ["sentinel", "replica_set"])]
+    manual: bool,
+    /// With --manual or --sentinel: lose no acknowledged write in a failover. It also sets
+    /// appendfsync always
     #[arg(long)]
     lossless: bool,
     /// Number of primaries
@@ -120,8 +126,7 @@ pub fn run(options: &Options) -> Result<(), String> {
     let nodes = u32::from(options.primaries) * (u32::from(options.replicas) + 1);
     if options.primaries < 3 {
         return Err(String::from(
-            "a cluster needs at least 3 primaries: a failover needs the votes of a majority \
-             of them",
+            "this cluster needs at least 3 primaries. For one primary, use --replica-set",
         ));
     }
     let count = u16::try_from(nodes).ok().filter(|count| *count <= MAX_NODES);
@@ -242,6 +247,8 @@ struct Cluster {
     /// The first proxy port, for clients without cluster support.
     proxy: Option<u16>,
     access: Access,
+    /// The nodes have the `deployment-*` directives.
+    is_self_managing: bool,
     /// While a cluster is being created from empty nodes, its partial state can be discarded.
     unfinished: Option<Proof>,
 }
@@ -254,7 +261,11 @@ impl Cluster {
         let proxies =
             !access.tls.tls && ports.clone().all(|port| TcpListener::bind((HOST, port)).is_ok());
         let proxy = proxies.then_some(ports.start);
-        let mut cluster = Cluster { nodes: Vec::new(), proxy, access, unfinished: None };
+        // A deployment has at least one replica for each shard.
+        let is_manual = options.manual || options.replicas == 0;
+        let is_self_managing = data_dir::choose_management(&options.dir, is_manual)?;
+        let mut cluster =
+            Cluster { nodes: Vec::new(), proxy, access, is_self_managing, unfinished: None };
         for port in options.port..options.port + count {
             let dir = options.dir.join(port.to_string());
             let mut args: Vec<String> = vec!["server".into()];
@@ -277,7 +288,15 @@ impl Cluster {
                 let proxy_port = port + PROXY_PORT_OFFSET;
                 args.extend(["--cluster-proxy-port".into(), proxy_port.to_string()]);
             }
-            args.extend(lossless::directives(options).iter().map(|word| word.to_string()));
+            if is_self_managing {
+                args.extend(deployment::directives(options.port..options.port + count));
+                let shape = [("shards", options.primaries), ("replicas", options.replicas)];
+                for (name, value) in shape {
+                    args.extend([format!("--deployment-{name}"), value.to_string()]);
+                }
+            } else {
+                args.extend(lossless::directives(options).iter().map(|word| word.to_string()));
+            }
             args.extend(options.directives.iter().cloned());
             let mut process = Process::new("node", port, dir, args, FIRST_PAUSE)?
                 .with_password(PASSWORD_DIRECTIVES, &cluster.access.connector);
@@ -293,6 +312,10 @@ impl Cluster {
     /// Waits for the nodes, creates the cluster if they are new, and waits until all slots are
     /// served.
     fn form(&mut self, options: &Options, stop: &AtomicBool) -> Result<(), String> {
+        if self.is_self_managing {
+            deployment::wait_until_ready(&mut self.nodes, &self.access, stop)?;
+            return self.wait_until_serving(options, stop);
+        }
         let stopped = || stop.load(Ordering::Relaxed);
         let mut dead = None;
         wait_until(START, || {
@@ -319,6 +342,13 @@ impl Cluster {
             self.unfinished = Some(nodes.into_proof());
             formed.map_err(|error| error.to_string())?;
         }
+        self.wait_until_serving(options, stop)?;
+        self.unfinished = None;
+        lossless::enable(options, options.port, &self.access)
+    }
+
+    fn wait_until_serving(&self, options: &Options, stop: &AtomicBool) -> Result<(), String> {
+        let stopped = || stop.load(Ordering::Relaxed);
         let primaries = usize::from(options.primaries);
         let is_ready = wait_until(START, || stopped() || self.is_serving(primaries));
         if stopped() {
@@ -331,8 +361,7 @@ impl Cluster {
                 options.dir.display()
             ));
         }
-        self.unfinished = None;
-        lossless::enable(options, options.port, &self.access)
+        Ok(())
     }
 
     /// Discards the configuration of a partly created cluster so that the next start creates it

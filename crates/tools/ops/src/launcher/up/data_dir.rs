@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 /// The configuration file of a server in a Sentinel deployment.
 pub(super) const SERVER: &str = "server.conf";
 
+/// An empty file, which says that the cluster in its directory manages itself.
+const SELF_MANAGING: &str = "self-managing";
+
 /// The nodes' directories, sorted by the port that names them.
 fn node_dirs(dir: &Path) -> Vec<(u16, PathBuf)> {
     let Ok(entries) = fs::read_dir(dir) else { return Vec::new() };
@@ -22,6 +25,28 @@ pub(super) fn has_lossless_state(dir: &Path) -> bool {
     node_dirs(dir)
         .iter()
         .any(|(port, directory)| directory.join(format!("lossless-{port}.conf")).exists())
+}
+
+/// Returns whether the cluster in the directory manages itself. A new one does, unless `is_manual`,
+/// and the directory records that. Nodes that have files without this record are a manual cluster.
+pub(super) fn choose_management(dir: &Path, is_manual: bool) -> Result<bool, String> {
+    let marker = dir.join(SELF_MANAGING);
+    if marker.exists() && is_manual {
+        let dir = dir.display();
+        return Err(format!(
+            "{dir} holds a self-managing cluster. Omit --manual, or choose another --dir"
+        ));
+    } else if marker.exists() {
+        return Ok(true);
+    }
+    let has_files = |(_, directory): &(u16, PathBuf)| {
+        ["nodes.conf", "dump.rdb", "appendonlydir"].iter().any(|name| directory.join(name).exists())
+    };
+    if is_manual || node_dirs(dir).iter().any(has_files) {
+        return Ok(false);
+    }
+    let written = fs::File::create(&marker).and_then(|_| fs::File::open(dir)?.sync_all());
+    written.map(|()| true).map_err(|error| format!("{}: {error}", marker.display()))
 }
 
 /// Fails if nodes of a killed `up` are still running in the directory.

@@ -2,19 +2,16 @@
 //! command to form, so this module only starts and watches them.
 
 use super::access::Access;
+use super::deployment::{self, NAME};
 use super::process::{self, Process};
 use super::role::Roles;
-use super::{FIRST_PAUSE, HOST, Options, PROXY_PORT_OFFSET, START, data_dir};
-use client::reply::info_field;
-use client::wait_until;
+use super::{FIRST_PAUSE, HOST, Options, PROXY_PORT_OFFSET, data_dir};
 use std::net::TcpListener;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 const COUNT: u16 = 3;
-/// `deployment-name`.
-const NAME: &str = "local";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 struct ReplicaSet {
@@ -58,7 +55,6 @@ fn server(
     access: &Access,
 ) -> Result<Process, String> {
     let dir = options.dir.join(port.to_string());
-    let peers: Vec<String> = all.clone().map(|port| format!("{HOST}:{port}")).collect();
     // A proxy port would bypass TLS.
     let proxy_port = if access.tls.tls { 0 } else { port + PROXY_PORT_OFFSET };
     let mut args = vec![String::from("server")];
@@ -67,16 +63,12 @@ fn server(
         ("--bind", HOST),
         ("--dir", &dir.display().to_string()),
         ("--logfile", "node.log"),
-        ("--deployment-name", NAME),
-        ("--deployment-peers", &peers.join(" ")),
         ("--proxy-port", &proxy_port.to_string()),
-        ("--appendonly", "yes"),
-        // Otherwise, killing all servers would lose every copy.
-        ("--appendfsync", "always"),
         ("--enable-debug-command", "local"),
     ] {
         args.extend([name, value].map(String::from));
     }
+    args.extend(deployment::directives(all.clone()));
     args.extend(options.directives.iter().cloned());
     let process = Process::new("server", port, dir, args, FIRST_PAUSE)?;
     Ok(process.with_password(&["requirepass"], &access.connector))
@@ -88,26 +80,7 @@ impl ReplicaSet {
         println!("Starting three servers...");
         let started = self.servers.iter_mut().try_for_each(Process::spawn);
         started.map_err(|error| format!("cannot start a server: {error}"))?;
-        let (mut dead, mut step) = (None, None);
-        wait_until(START, || {
-            dead = self.servers.iter_mut().find_map(Process::exit_reason);
-            step = self.servers.iter().find_map(|server| self.next_step(server));
-            dead.is_some() || stop.load(Ordering::Relaxed) || step.is_none()
-        });
-        let unfinished = step.map(|step| format!("the replica set is not ready: {step}"));
-        dead.or(unfinished).map_or(Ok(()), Err)
-    }
-
-    /// What a server waits for, unless it is ready.
-    fn next_step(&self, server: &Process) -> Option<String> {
-        let connection = server.connect(&self.access.connector);
-        match connection.and_then(|mut link| link.query_text(&["INFO", "deployment"])) {
-            Ok(info) if info_field(&info, "deployment_ready") == Some("1") => {
-                info_field(&info, "deployment_step").map(String::from)
-            }
-            Ok(info) => Some(info_field(&info, "deployment_step").unwrap_or_default().into()),
-            Err(error) => Some(error.to_string()),
-        }
+        deployment::wait_until_ready(&mut self.servers, &self.access, stop)
     }
 
     fn show(&mut self, dashboard: &super::StartedDashboard) {
