@@ -46,7 +46,10 @@ auth:
   existingSecret: ""
   # That Secret has `previous-password` too.
   hasPreviousPassword: false
-  # ACL rules by user name. The Secret has the password as `user-NAME`.
+  # The ACL rules of the clients' user. By default, it has all keys and channels, and cannot change
+  # the servers. The tools in the pods are the user holdfast-admin, which has the `peer-password`.
+  defaultRules: ""
+  # Further users, with their ACL rules. The Secret has the password as `user-NAME`.
   #   app: "~app:* &* +@all -@dangerous"
   users: {}
 
@@ -110,7 +113,7 @@ tools:
     limits: {memory: 256Mi}
 
 networkPolicy:
-  # Only the release's own pods reach the cluster bus, which has no password.
+  # Only the release's own pods reach the cluster bus.
   enabled: true
   # Who else reaches the client ports and the metrics, as NetworkPolicy peers. Empty means all.
   clients: []

@@ -102,7 +102,7 @@ def replica_set() -> None:
         run("helm", "test", release.name)
         check_backup(release)
         assert "http://127.0.0.1:8379/" in run("kubectl", "logs", f"deployment/{release.full_name}-dashboard")
-        assert release.connect().acl_getuser("app")["keys"] == ["~app:*"]
+        assert "~app:*" in run("kubectl", "exec", f"{release.full_name}-0", "--", "holdfast", "cli", "ACL", "GETUSER", "app")
 
 
 def cluster() -> None:

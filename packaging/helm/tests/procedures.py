@@ -34,9 +34,17 @@ def upgrade_with_typo_without_hooks(release: Release) -> None:
     release.apply()
 
 
+def kill_removed_pods(release: Release, remaining: int) -> None:
+    """As Kubernetes does after ten minutes, if the deployment still needs them."""
+    removed = [pod for pod in release.pods() if int(pod.rsplit("-", 1)[1]) >= remaining]
+    if removed:
+        run("kubectl", "delete", "pods", "--grace-period=1", "--ignore-not-found", *removed)
+
+
 def scale_with_kubectl(release: Release) -> None:
     """Only the first pod remains, and says what it waits for."""
     run("kubectl", "scale", f"statefulset/{release.full_name}", "--replicas=1")
+    kill_removed_pods(release, 1)
     client = release.connect(release.pods()[f"{release.full_name}-0"])
     wait("the advice", lambda: "start them again" in str(client.info("deployment")["deployment_step"]), 90)
     release.apply("", "--force-conflicts")
@@ -98,6 +106,7 @@ def apply_fewer_shards(release: Release) -> None:
     """The last pods stop before their data has moved, and then return for as long as that takes."""
     name, count = f"statefulset/{release.full_name}", len(release.pods())
     apply_with_kubectl(release, "shards=2")
+    kill_removed_pods(release, 4)
     wait("the pods are gone", lambda: len(release.pods()) == 4)
     run("kubectl", "scale", name, f"--replicas={count}")
     release.settle()

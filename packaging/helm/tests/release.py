@@ -7,7 +7,7 @@ from typing import Any
 
 import redis
 
-from kubernetes import create, get, process_of, run, wait
+from kubernetes import attempt, create, get, process_of, run, wait
 
 REPOSITORY = Path(__file__).resolve().parents[3]
 CHART = str(REPOSITORY / "packaging/helm/holdfast")
@@ -80,8 +80,9 @@ class Release:
 
     def reports(self) -> dict[str, dict[str, str]]:
         """What each server reports to the manager."""
-        texts = {pod: self.connect(host).execute_command("DEPLOYMENT", "REPORT") for pod, host in self.pods().items()}
-        return {pod: dict(line.split(":", 1) for line in text.decode().splitlines()) for pod, text in texts.items()}
+        script = 'REDISCLI_AUTH=$PEER_PASSWORD holdfast cli -e --user holdfast-peer "$@" DEPLOYMENT REPORT'
+        texts = {pod: attempt("kubectl", "exec", pod, "--", "sh", "-c", script, "sh", *self.tls).stdout for pod in self.pods()}
+        return {pod: dict(line.split(":", 1) for line in text.splitlines() if ":" in line) for pod, text in texts.items()}
 
     def primaries(self) -> list[str]:
         return [pod for pod, state in self.states().items() if state["deployment_role"] == "primary"]

@@ -62,6 +62,7 @@ mod replication;
 mod replies;
 mod restart;
 mod restricted_users;
+mod safe_stop;
 mod saving;
 mod sentinel_process;
 mod session;

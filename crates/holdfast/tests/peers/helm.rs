@@ -188,6 +188,51 @@ fn the_server_accepts_the_configuration_and_maxmemory_follows_the_limit() {
 }
 
 #[test]
+fn no_limit_leaves_maxmemory_to_the_server_and_every_pod_waits_while_it_is_needed() {
+    assert!(!render("resources.limits=null").contains("maxmemory "));
+    assert!(render("persistence.enabled=false").contains("appendonly no"));
+    for values in ["shards=1", "shards=3", "persistence.enabled=false"] {
+        assert!(render(values).contains("shutdown-on-sigterm \"safe failover\""), "{values}");
+    }
+}
+
+#[test]
+fn the_user_of_the_applications_cannot_change_the_servers() {
+    let text = render("shards=1");
+    let users = text.lines().map(str::trim).filter(|line| line.starts_with("--user, "));
+    let words = Vec::from_iter(users.flat_map(|line| line.trim_end_matches(',').split(", ")));
+    let server = Server::with(&Vec::from_iter(words.iter().map(|word| word.trim_matches('"'))));
+    let mut admin = Client::connect(server.port);
+    admin.ok("AUTH holdfast-admin $(PEER_PASSWORD)");
+    // ACL DRYRUN does not know SENTINEL, which Sentinel clients send to a replica set.
+    assert!(admin.line("ACL GETUSER default").contains("+sentinel -sentinel|failover"));
+    let mut is_allowed = |line: &str| admin.line(&format!("ACL DRYRUN default {line}")) == "+OK";
+    for line in [
+        "LOSSLESS TAKEOVER",
+        "DEPLOYMENT SETTINGS DROP ALL",
+        "DEPLOYMENT ORDER 1 a",
+        "REPLCONF WITNESS",
+        "CONFIG SET appendonly no",
+        "ACL SETUSER default +@all",
+        "SHUTDOWN",
+    ] {
+        assert!(!is_allowed(line), "{line}");
+    }
+    for line in [
+        "FLUSHDB",
+        "INFO",
+        "ROLE",
+        "CLIENT LIST",
+        "CONFIG GET maxmemory",
+        "CLUSTER SLOTS",
+        "DEPLOYMENT ROUTE",
+        "DEPLOYMENT REPLIES OPEN a",
+    ] {
+        assert!(is_allowed(line), "{line}");
+    }
+}
+
+#[test]
 fn the_entry_point_accepts_the_arguments_of_the_official_images() {
     let prefix = TestDir::new();
     Outcome::of(Command::new(holdfast()).args(["install", "--prefix"]).arg(prefix.data()))

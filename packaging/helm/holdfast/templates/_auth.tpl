@@ -12,23 +12,32 @@
 checksum/passwords: {{ derivePassword 1 "maximum" $text (include "holdfast.service" .) "holdfast" | sha256sum | quote }}
 {{- end }}
 
+{{/* ACL rules as the elements of a list. */}}
+{{- define "holdfast.rules" -}}
+{{- range $index, $rule := regexSplit "\\s+" (trim .) -1 }}{{ if $index }}, {{ end }}{{ replace "$" "$$" $rule | quote }}{{ end }}
+{{- end }}
+
 {{/* The server's arguments. Kubernetes replaces the variables, so the pod's spec has no password. */}}
 {{- define "holdfast.arguments" -}}
+{{- /* Client libraries send these few administrative commands, which change nothing. */}}
+{{- $rules := "~* &* +@all -@admin +config|get +client|list +role +sentinel -sentinel|failover" -}}
 [
   --deployment-host, $(NODE), --availability-zone, $(ZONE), --masterauth, $(PEER_PASSWORD),
   --user, holdfast-peer, "on", ">$(PEER_PASSWORD)", "%W~*", +deployment, +ping, +psync, +replconf, +cluster|syncslots,
+  --user, holdfast-admin, "on", ">$(PEER_PASSWORD)", "~*", "&*", +@all,
   {{- range $index, $user := keys .Values.auth.users | sortAlpha }}
-  --user, {{ quote $user }}, "on", ">$(USER_{{ $index }})", {{ range regexSplit "\\s+" (get $.Values.auth.users $user | trim) -1 }}{{ replace "$" "$$" . | quote }}, {{ end }}
+  --user, {{ quote $user }}, "on", ">$(USER_{{ $index }})", {{ include "holdfast.rules" (get $.Values.auth.users $user) }},
   {{- end }}
-  --user, default, "on", ">$(REDISCLI_AUTH)", {{ if include "holdfast.hasPreviousPassword" . }}">$(PREVIOUS_PASSWORD)", {{ end }}"~*", "&*", +@all
+  --user, default, "on", ">$(PASSWORD)", {{ if include "holdfast.hasPreviousPassword" . }}">$(PREVIOUS_PASSWORD)", {{ end }}{{ include "holdfast.rules" (.Values.auth.defaultRules | default $rules) }}
 ]
 {{- end }}
 
-{{/* The variables of those arguments. */}}
+{{/* The variables of those arguments, and the login of the tools that `kubectl exec` runs. */}}
 {{- define "holdfast.variables" -}}
-{{- $secrets := dict "REDISCLI_AUTH" "password" "PEER_PASSWORD" "peer-password" }}
+{{- $secrets := dict "PASSWORD" "password" "REDISCLI_AUTH" "peer-password" "PEER_PASSWORD" "peer-password" }}
 {{- if include "holdfast.hasPreviousPassword" . }}{{ $_ := set $secrets "PREVIOUS_PASSWORD" "previous-password" }}{{ end }}
 {{- range $index, $user := keys .Values.auth.users | sortAlpha }}{{ $_ := set $secrets (print "USER_" $index) (print "user-" $user) }}{{ end -}}
+- {name: HOLDFAST_USER, value: holdfast-admin}
 - name: NODE
   valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
 - name: ZONE

@@ -1,3 +1,4 @@
+{{/* It repeats the safe defaults, because image.tag may still name a release that lacks them. */}}
 {{- define "holdfast.config" -}}
 deployment-name {{ include "holdfast.name" . }}
 deployment-peers {{ include "holdfast.peers" . }}
@@ -15,21 +16,24 @@ proxy-maintenance-address {{ . }}
 {{- end }}
 metrics-port 9121
 {{- $limit := dig "limits" "memory" 0 (.Values.resources | default dict) | include "holdfast.bytes" }}
+{{- if ne $limit "0" }}
 maxmemory {{ mulf $limit .Values.maxmemoryPercent 0.01 | floor | int64 }}
+{{- end }}
 dir /data
 save ""
 {{- with .Values.persistence }}
 {{- if .enabled }}
 appendonly yes
 appendfsync {{ .appendfsync }}
+{{- else }}
+appendonly no
 {{- end }}
 {{- if not (and .enabled (eq .appendfsync "always")) }}
 lossless-auto-takeover yes
 {{- end }}
 {{- end }}
-{{- if and (not .Values.persistence.enabled) (gt (int .Values.shards) 1) }}
+{{- /* A rolling update deletes the next pod even if one with a lower number is down. */}}
 shutdown-on-sigterm "safe failover"
-{{- end }}
 {{- if .Values.tls.secret }}
 port 0
 tls-port 6379

@@ -61,10 +61,22 @@ automountServiceAccountToken: false
 containers:
   - name: {{ first $command }}
     {{- include "holdfast.container" $root | nindent 4 }}
+    {{- if eq (first $command) "scale" }}
+    # The servers of release 0.4 have no holdfast-admin, and their default user is an administrator.
+    command: [sh, -c, 'holdfast "$@" --user holdfast-admin || REDISCLI_AUTH=$PASSWORD exec holdfast "$@"', sh]
+    {{- else }}
     command: [holdfast]
-    args: {{ concat $command $options (slice . 2) | toJson }}
+    {{- end }}
+    {{- /* `helm test` connects as an application does. */}}
+    {{- $isClient := eq (first $command) "cli" }}
+    {{- $user := has (first $command) (list "cli" "scale") | ternary list (list "--user" "holdfast-admin") }}
+    args: {{ concat $command $options $user (slice . 2) | toJson }}
     env:
+      {{- if not $isClient }}
       - name: REDISCLI_AUTH
+        valueFrom: {secretKeyRef: {name: {{ include "holdfast.secret" $root }}, key: peer-password}}
+      {{- end }}
+      - name: {{ ternary "REDISCLI_AUTH" "PASSWORD" $isClient }}
         valueFrom: {secretKeyRef: {name: {{ include "holdfast.secret" $root }}, key: {{ if $usesPrevious }}previous-{{ end }}password}}
     {{- with $backup.existingSecret }}
     envFrom: [{secretRef: {name: {{ quote . }}}}]

@@ -22,6 +22,8 @@ spec:
       annotations:
         {{- include "holdfast.passwordChecksum" $ | nindent 8 }}
     spec:
+      # A pod that is stopped while the location is down first uploads the writes that wait in /tmp.
+      terminationGracePeriodSeconds: 3600
       serviceAccountName: {{ .serviceAccount | quote }}
       {{- include "holdfast.tool" $tool | nindent 6 }}
 ---

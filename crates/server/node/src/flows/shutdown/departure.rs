@@ -1,16 +1,20 @@
-//! `shutdown-on-sigterm safe` in a self-managing cluster: the node runs as before until the cluster
+//! `shutdown-on-sigterm safe` in a deployment: the node runs as before until the deployment
 //! can do without it, and only then shuts down.
 
 use crate::node::Node;
 use crate::shutdown::ShutdownOptions;
-use deployment::{Need, Report};
+use deployment::{Need, Report, Slots};
 use machine::{Level, Now, Out};
 
 impl Node {
     /// Returns whether the shutdown waits for the reports of the other nodes.
     pub(super) fn begin_departure(&mut self, exit: ShutdownOptions, now: Now) -> bool {
-        let is_managed = self.is_member() && self.clustering.is_some();
-        if !exit.safe || exit.now || exit.force || !is_managed || self.shutdown.is_in_progress() {
+        if !exit.safe
+            || exit.now
+            || exit.force
+            || !self.is_member()
+            || self.shutdown.is_in_progress()
+        {
             return false;
         }
         self.shutdown.await_departure(ShutdownOptions { safe: false, failover: true, ..exit });
@@ -22,7 +26,13 @@ impl Node {
     pub(crate) fn check_departure(&mut self, own: &Report, now: Now, out: &mut Out) {
         let is_decidable = self.manager.is_surveyed() && self.scripting.paused().is_none();
         let Some(exit) = self.shutdown.departure().filter(|_| is_decidable) else { return };
-        let why = match Need::of(own, self.manager.reports().map(|(_, report)| report)) {
+        let others = self.manager.reports().map(|(_, report)| report);
+        let need = if self.clustering.is_some() {
+            Need::of(own, others)
+        } else {
+            Need::of(&as_cluster_node(own), Vec::from_iter(others.map(as_cluster_node)).iter())
+        };
+        let why = match need {
             Some(Need::Copy) => "all in-sync copies of its shard are stopping",
             Some(Need::Witness) => "the witnesses that are not stopping are no majority",
             None => {
@@ -38,4 +48,10 @@ impl Node {
             out.log(Level::Warning, text);
         }
     }
+}
+
+/// A replica set needs the same servers as a cluster in which its primary has all slots.
+fn as_cluster_node(report: &Report) -> Report {
+    let is_primary = report.shard.is_some() && !report.is_replica;
+    Report { slots: if is_primary { Slots::all() } else { Slots::default() }, ..report.clone() }
 }
