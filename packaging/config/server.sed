@@ -15,6 +15,7 @@ s|^# unixsocketperm .*|# unixsocketperm 770|
 /^# Empty means standard output/c\
 # Empty means the journal. Files named /var/log/holdfast/*.log are rotated.
 /^# The working directory/c\
-# The service starts in /var/lib/holdfast/server, or in /var/lib/holdfast/server-NAME.
+# The data directory. For holdfast-server@NAME.service, change it to /var/lib/holdfast/server-NAME.
+s|^dir .*|dir /var/lib/holdfast/server|
 # Each service has its own directory, so file names need no port.
 s/-6379//

@@ -21,11 +21,8 @@ x-node: &node
     server,
     --deployment-name, shop,
     --deployment-peers, node1 node2 node3,
-    --deployment-protected-mode, "yes",
     --proxy-port, "6380",
     --requirepass, "${HOLDFAST_PASSWORD}",
-    --appendonly, "yes",
-    --appendfsync, always,
   ]
 
 services:

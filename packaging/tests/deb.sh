@@ -107,7 +107,7 @@ rm -r /etc/holdfast/{vip,sentinel-vip}.conf /etc/systemd/system/holdfast-sentine
 step "a cluster and its proxy run as the service user"
 for port in "${ports[@]}"; do
   install -o holdfast -m 640 /usr/share/holdfast/server.conf "/etc/holdfast/server-$port.conf"
-  sed -i "s/^port .*/port $port/; s/^# cluster-enabled/cluster-enabled/" \
+  sed -i "s/^port .*/port $port/; s/^# cluster-enabled/cluster-enabled/; s/^dir .*/&-$port/" \
     "/etc/holdfast/server-$port.conf"
 done
 systemctl enable --quiet --now "${nodes[@]}"
