@@ -68,6 +68,11 @@ fn a_primary_waits_for_a_server_that_is_down() {
 }
 
 #[test]
+fn a_replica_waits_until_a_lost_server_has_been_replaced() {
+    stop_while_another_is_down("replica", false);
+}
+
+#[test]
 fn a_server_that_is_not_needed_stops_and_so_do_all_together() {
     let mut servers = start("appendonly yes");
     for index in 0..servers.len() {

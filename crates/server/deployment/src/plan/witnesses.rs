@@ -92,7 +92,13 @@ pub(super) fn repair<'o>(seen: &Observation<'o>, layout: &Layout<'o>, patience: 
     let is_expected = seen.absent.iter().any(|absent| absent.duration < patience)
         || patience > Span(0) && seen.nodes.iter().any(|node| node.witness.is_none());
     if current(seen).iter().filter_map(find).any(|node| node.is_retained) {
-        return apply(seen, &best(seen, layout));
+        let staying = best(seen, layout);
+        if staying.len() >= 3 || current(seen).iter().all(|witness| find(witness).is_some()) {
+            return apply(seen, &staying);
+        }
+        // No server can replace it, but it may stop once a witness that is gone has a successor.
+        let members = seen.members().filter(|node| node.entry.is_some());
+        return apply(seen, &choose(members, layout, current(seen)));
     }
     match current(seen).iter().map(find).collect::<Option<Vec<_>>>() {
         // After a recovery, the primary is its only witness.
