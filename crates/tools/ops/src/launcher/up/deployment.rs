@@ -15,9 +15,7 @@ pub(super) const NAME: &str = "local";
 pub(super) fn directives(ports: Range<u16>) -> Vec<String> {
     let peers = Vec::from_iter(ports.map(|port| format!("{HOST}:{port}"))).join(" ");
     let identity = ["--deployment-name", NAME, "--deployment-peers", &peers];
-    // Otherwise, killing all servers would lose every copy.
-    let durability = ["--appendonly", "yes", "--appendfsync", "always"];
-    identity.into_iter().chain(durability).map(String::from).collect()
+    identity.map(String::from).into()
 }
 
 /// Waits until the manager has nothing left to do.
