@@ -136,3 +136,12 @@ fn a_server_does_not_start_empty_in_another_working_directory() {
     assert!(text.contains("set 'dir' to an absolute path"), "{text}");
     assert_eq!(std::fs::read_dir(elsewhere.path("")).unwrap().count(), 0);
 }
+
+#[test]
+fn a_promoted_standby_stays_promoted_on_a_server_that_was_down() {
+    let mut set = Deployment::start(3, "standby yes");
+    set.stop(&[2]);
+    expect(set.first, "CONFIG SET standby no", "OK");
+    set.servers[2].restart();
+    expect(set.servers[2].port, "CONFIG GET standby", "standby no");
+}

@@ -24,11 +24,14 @@ fn is_tunnel_request(words: &[&[u8]]) -> bool {
     matches!(words, [option] if option.eq_ignore_ascii_case(TUNNEL.as_bytes()))
 }
 
-fn changes_users(id: CommandId, args: &[&[u8]]) -> bool {
+/// Whether a change applies to all servers also if it arrives on a client port. A failover would
+/// otherwise undo it, and let a client in, or let it write to a standby.
+fn is_shared_on_any_port(id: CommandId, args: &[&[u8]]) -> bool {
+    let is_shared = |name: &&[u8]| {
+        name.eq_ignore_ascii_case(b"requirepass") || name.eq_ignore_ascii_case(b"standby")
+    };
     match id {
-        CommandId::ConfigSet => {
-            args.iter().skip(2).step_by(2).any(|name| name.eq_ignore_ascii_case(b"requirepass"))
-        }
+        CommandId::ConfigSet => args.iter().skip(2).step_by(2).any(is_shared),
         _ => matches!(id, CommandId::AclSetuser | CommandId::AclDeluser),
     }
 }
@@ -265,7 +268,7 @@ impl Node {
         }
         // An operator who repairs a server without its peers cannot wait for a majority.
         let is_on_its_own = self.verification.is_trusted() || self.is_own_witness();
-        if !session.modes.is_proxied && (is_on_its_own || !changes_users(id, args)) {
+        if !session.modes.is_proxied && (is_on_its_own || !is_shared_on_any_port(id, args)) {
             return false;
         }
         let edit = match id {

@@ -35,7 +35,6 @@ const LOCAL: [(&str, &[&str]); 5] = [
             "replica-announced",
             "replica-priority",
             "replicaof",
-            "standby",
         ],
     ),
     ("the servers compare it with each other", &["deployment-"]),
