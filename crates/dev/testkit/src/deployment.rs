@@ -16,8 +16,8 @@ pub struct Deployment {
 }
 
 impl Deployment {
-    /// Starts the servers from this executable, and waits until all are in sync. They write no files
-    /// unless `directives` ask for that, so that a measurement names its persistence.
+    /// Starts the servers from this executable, and waits until all are in sync. They write no
+    /// files unless `directives` ask for that, so that a measurement names its persistence.
     pub fn start(executable: &Path, directives: &str) -> Result<Self> {
         let first = ports::reserve_range(3);
         let peers = Vec::from_iter((first..first + 3).map(|port| format!("127.0.0.1:{port}")));
