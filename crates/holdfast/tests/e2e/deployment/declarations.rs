@@ -250,7 +250,7 @@ fn an_outdated_aof_is_not_loaded_when_it_is_enabled_again() {
 
 #[test]
 fn a_renamed_aof_directory_stops_the_automatic_takeover() {
-    let persistence = "appendonly yes\nsave \"\"\nappenddirname typo";
+    let persistence = "appendfsync everysec\nsave \"\"\nappenddirname typo";
     let renamed = Declaration { persistence, ..BASE };
     let mut site = Site::populated(BASE);
     for old in [BASE, renamed] {

@@ -131,10 +131,11 @@ fn a_server_does_not_start_empty_in_another_working_directory() {
     set.stop(&[0]);
     let (file, elsewhere) = (set.servers[0].config_file(), TestDir::new());
     let mut command = holdfast_command(&["server"]);
-    command.arg(file).args(["--dir", "."]).current_dir(elsewhere.path(""));
+    command.arg(file).args(["--port", &set.first.to_string(), "--dir", "data"]);
+    command.current_dir(elsewhere.path(""));
     let text = Outcome::of(&mut command).assert_code(1).text();
     assert!(text.contains("set 'dir' to an absolute path"), "{text}");
-    assert_eq!(std::fs::read_dir(elsewhere.path("")).unwrap().count(), 0);
+    assert_eq!(std::fs::read_dir(elsewhere.data()).unwrap().count(), 0);
 }
 
 #[test]

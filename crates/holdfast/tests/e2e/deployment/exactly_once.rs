@@ -375,7 +375,7 @@ fn check_sees_no_error_behind_a_proxy_that_stays_up() {
     let address = format!("127.0.0.1:{}", set.proxy(SPARE));
     let dir = TestDir::new();
     let mut check = dir.spawn(tool(&["check", "--json", "--timeout-ms", "60000", &address]));
-    expect(set.proxy(SPARE), "RANDOMKEY", "key_");
+    expect(set.proxy(SPARE), "RANDOMKEY", "holdfast:check:");
     set.replace_primary(Fault::Kill);
     check.signal(Signal::INT);
     check.wait();
