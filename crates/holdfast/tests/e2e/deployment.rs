@@ -2,6 +2,7 @@
 
 mod backup;
 mod bad_disks;
+mod cluster_bus;
 mod declarations;
 mod exactly_once;
 mod identity;

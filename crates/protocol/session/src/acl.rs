@@ -35,6 +35,11 @@ pub fn password_hash(password: &[u8]) -> String {
     user::hex(&user::hash(password))
 }
 
+/// The same hash as bytes, as in [`User::password_digests`].
+pub fn password_digest(password: &[u8]) -> [u8; 32] {
+    user::hash(password)
+}
+
 type Users = BTreeMap<Box<[u8]>, Arc<User>>;
 
 /// The users and the ACL directives. A clone shares the users until one of them changes.
@@ -84,6 +89,11 @@ impl Acl {
     /// Looks up a user.
     pub fn user(&self, name: &[u8]) -> Option<&Arc<User>> {
         self.users.get(name)
+    }
+
+    /// All users.
+    pub fn users(&self) -> impl Iterator<Item = &Arc<User>> {
+        self.users.values()
     }
 
     /// The user of a new connection.

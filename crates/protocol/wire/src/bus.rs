@@ -121,6 +121,10 @@ pub mod own_flag {
     pub const GIVEN_UP: u32 = 1 << 19;
     /// The receiver of this PONG has named a slot that another shard claims with a higher epoch.
     pub const DISPUTED: u32 = 1 << 20;
+    /// The sender understands [`Body::Authentication`](super::Body::Authentication).
+    pub const AUTHENTICATES: u32 = 1 << 21;
+    /// The sender has the `deployment-*` directives, so it wants its links authenticated.
+    pub const DECLARED: u32 = 1 << 22;
 }
 
 /// Holdfast's fields in the reserved bytes of the header.
@@ -268,6 +272,29 @@ pub enum Handoff {
     Inheritance,
 }
 
+/// A value that its sender uses only once.
+pub type Nonce = [u8; 16];
+/// A SHA-256 hash.
+pub type Digest = [u8; 32];
+/// The most proofs in an [`Authentication::Response`].
+pub const MAX_PROOFS: usize = 8;
+
+/// The packets by which both ends of a link prove that they know a password, in order.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Authentication {
+    /// From the node that has accepted the link.
+    Challenge(Nonce),
+    /// From the node that has opened the link.
+    Response {
+        /// The challenge for the receiver.
+        nonce: Nonce,
+        /// One proof for each password that the receiver may accept.
+        proofs: Vec<Digest>,
+    },
+    /// The proof of the node that has accepted the link.
+    Confirmation(Digest),
+}
+
 /// The type-specific part of a packet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Body {
@@ -315,6 +342,8 @@ pub enum Body {
         /// The slots concerned.
         slots: SlotSet,
     },
+    /// Sent only on a link with a node that has [`own_flag::AUTHENTICATES`].
+    Authentication(Authentication),
     /// A module message. Holdfast does not support modules.
     Module(Vec<u8>),
     /// An unknown packet type.
@@ -411,6 +440,9 @@ mod kind {
     pub(super) const HANDOFF_RELEASED: u16 = 0x4801;
     pub(super) const HANDOFF_DECLINED: u16 = 0x4802;
     pub(super) const HANDOFF_INHERITANCE: u16 = 0x4803;
+    pub(super) const CHALLENGE: u16 = 0x4804;
+    pub(super) const RESPONSE: u16 = 0x4805;
+    pub(super) const CONFIRMATION: u16 = 0x4806;
 }
 
 /// Numbers of the extensions.

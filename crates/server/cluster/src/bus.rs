@@ -5,6 +5,7 @@ mod stats;
 pub use stats::BusStats;
 
 use crate::NodeId;
+use crate::admission::{Handshake, HeldPackets};
 use crate::members::MemberKey;
 use crate::message::PacketFilter;
 use alloc::collections::BTreeMap;
@@ -37,6 +38,10 @@ pub(crate) struct Link {
     pub(crate) tls: bool,
     /// It carries only one PING, to the host name of this member.
     pub(crate) scouts_for: Option<MemberKey>,
+    /// The peer's release knows the handshake.
+    pub(crate) can_authenticate: bool,
+    pub(crate) handshake: Handshake,
+    pub(crate) held: HeldPackets,
 }
 
 /// Which port of a member is probed to check whether its process has exited.
@@ -90,7 +95,14 @@ impl Link {
             logged_invalid: false,
             tls,
             scouts_for: None,
+            can_authenticate: false,
+            handshake: Handshake::Idle,
+            held: HeldPackets::default(),
         }
+    }
+
+    pub(crate) fn is_opened_here(&self) -> bool {
+        self.to.is_some() || self.scouts_for.is_some()
     }
 }
 

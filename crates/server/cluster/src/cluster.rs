@@ -2,6 +2,7 @@
 //! each event-loop iteration.
 
 use crate::NodeId;
+use crate::admission::Admission;
 use crate::announcer::{Announcer, Deferred};
 use crate::bus::Links;
 use crate::command::Command;
@@ -43,6 +44,7 @@ pub struct Cluster {
 
     // Its peers, its disk and its data plane.
     pub(crate) links: Links,
+    pub(crate) admission: Admission,
     pub(crate) announcer: Announcer,
     pub(crate) storage: Storage,
     pub(crate) view: ClusterView,
@@ -112,6 +114,7 @@ impl Cluster {
             forgotten: Forgotten::default(),
             epochs: Epochs::default(),
             links: Links::default(),
+            admission: Admission::default(),
             announcer: Announcer::new(boot),
             storage: Storage::default(),
             view: ClusterView::default(),
@@ -299,6 +302,8 @@ impl Cluster {
             ToCluster::Delivered { bytes } => self.delivered(bytes),
             ToCluster::Unlink { id, to, from } => self.close_links(now, id, (to, from), out),
             ToCluster::Introduce { id, ip, ports } => self.introduce(now, id, ip, ports, out),
+            ToCluster::Access(access) => self.admission.set_access(access),
+            ToCluster::Exempt(id) => self.admission.exempt(id),
             ToCluster::GiveUp(nodes) => self.give_up(&nodes),
             ToCluster::Filter(filter) => self.links.filter = filter,
             ToCluster::Fence { number } => {
@@ -338,6 +343,9 @@ impl Cluster {
         };
         if self.config.transport.tls != old.transport.tls {
             self.switch_transport(out);
+        }
+        if self.config.is_declared && !old.is_declared {
+            self.authenticate_open_links(now, out);
         }
         if self.config.node_timeout != old.node_timeout {
             self.grantor.duration_mut().set_timeout(self.config.timeout(), now.mono);
@@ -384,10 +392,6 @@ impl Machine for Cluster {
             Event::Connected { conn, token, peer } => self.connected(now, conn, token, peer, out),
             Event::ConnectFailed { token, why } => self.connect_failed(now, token, why, out),
             Event::Resolved { token, addresses } => self.resolved(now, token, addresses, out),
-            Event::Received { conn, bytes } if self.links.is_scout(conn) => {
-                out.consumed(bytes.len());
-                out.close(conn);
-            }
             Event::Received { conn, bytes } => self.received(now, conn, bytes, out),
             Event::Closed { conn, why } => self.closed(now, conn, why, out),
             Event::FileDone { ticket, result } => self.file_done(now, ticket, result, out),

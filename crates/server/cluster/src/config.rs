@@ -46,6 +46,8 @@ pub struct Config {
     pub migration_barrier: Option<u64>,
     /// `cluster-link-sendbuf-limit`, in bytes; 0 if it is not set.
     pub link_limit: u64,
+    /// The node has the `deployment-*` directives, so its peers have to authenticate.
+    pub is_declared: bool,
 }
 
 /// The source address of links, and the directives that concern TLS.
@@ -100,6 +102,7 @@ impl Default for Config {
             replica_ping_period: 10,
             migration_barrier: Some(1),
             link_limit: 0,
+            is_declared: false,
         }
     }
 }

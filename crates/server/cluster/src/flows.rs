@@ -4,6 +4,7 @@
 //! and send the packets and messages that follow from its answer.
 
 mod addresses;
+mod admission;
 mod announce;
 mod atomic_migration;
 mod claims;

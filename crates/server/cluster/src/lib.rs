@@ -21,6 +21,7 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+mod admission;
 mod announcer;
 mod bus;
 mod cluster;
@@ -44,6 +45,7 @@ mod throttle;
 pub mod topology;
 mod version;
 
+pub use admission::BusAccess;
 pub use bus::{BusStats, TOKENS};
 pub use cluster::Cluster;
 pub use config::{Announce, Config, Setup, Transport};

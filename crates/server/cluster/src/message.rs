@@ -5,9 +5,9 @@
 //! only after the data plane has applied it ([`ToCluster::Applied`]). Facts about the data are
 //! requested behind a fence ([`ToNode::Freeze`]), never cached.
 
-use crate::Config;
 use crate::markers::Job;
 use crate::topology::{Lease, NodeId, Topology};
+use crate::{BusAccess, Config};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -102,6 +102,9 @@ pub enum ToNode {
     },
     /// All nodes that recoveries have given up, as nodes.conf has them. This node may be one.
     GivenUp(Vec<NodeId>),
+    /// A node of the cluster has not authenticated, and may have been rolled back to an older
+    /// release. Answered by [`ToCluster::Exempt`] if a poll shows that.
+    RefusedNode,
     /// A Pub/Sub message published on another node.
     Message(Message),
     /// Progress with [`ToCluster::Messages`], reported in steps of [`REPORT_STEP`].
@@ -256,6 +259,10 @@ pub enum ToCluster {
         /// Its client port and its bus port.
         ports: (u16, u16),
     },
+    /// The passwords or the membership have changed.
+    Access(BusAccess),
+    /// This server of the deployment has reported a release that cannot authenticate on the bus.
+    Exempt(NodeId),
     /// Remove these nodes from the cluster for good. Answered by [`ToNode::GivenUp`].
     GiveUp(Vec<NodeId>),
     /// Sets the DEBUG filter for bus packets.

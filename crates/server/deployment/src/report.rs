@@ -171,6 +171,8 @@ report! {
     failed_nodes: Vec<String>,
     /// Its client port and its bus port, as the cluster knows them.
     cluster_ports: Vec<u16>,
+    /// Its release authenticates the links of the cluster bus.
+    authenticates_bus: bool,
     /// The number of shards for which the slots were last balanced; 0 before they are assigned.
     balanced_for: u16,
 

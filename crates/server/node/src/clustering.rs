@@ -8,6 +8,7 @@
 //! - [`topology_replies`] formats CLUSTER NODES, SLOTS and SHARDS.
 
 mod args;
+mod bus_access;
 mod late_keys;
 mod pending_commands;
 mod proxy;
@@ -27,6 +28,7 @@ pub(crate) use takeover::takeover_request;
 
 use crate::config::Config;
 use authority::commit::migration::{Commits, Outcome};
+use bus_access::BusAccessFeed;
 use cluster::message::{Lossless, ToCluster};
 use cluster::topology::{Lease, SlotMigrations};
 use cluster::{NodeId, Topology};
@@ -83,6 +85,7 @@ pub(crate) struct ClusterState {
     /// Clients that have written in this event-loop iteration.
     writers: Vec<ConnId>,
     messages: BusMessages,
+    bus_access: BusAccessFeed,
     proxy: Option<ProxyFeed>,
     /// The nodes that recoveries have given up, as nodes.conf has them.
     given_up: Vec<NodeId>,
@@ -115,6 +118,7 @@ impl ClusterState {
             writers: Vec::new(),
             given_up: Vec::new(),
             messages: BusMessages::default(),
+            bus_access: BusAccessFeed::default(),
             proxy: proxy.map(ProxyFeed::new),
         }
     }
@@ -138,6 +142,28 @@ impl ClusterState {
         if self.proxy.as_mut().is_some_and(|proxy| proxy.set_shares_settings(is_shared)) {
             self.send_proxy_slots(config, out);
         }
+    }
+
+    /// Tells the control plane who may use the bus, if that has changed.
+    pub(crate) fn send_bus_access(
+        &mut self,
+        config: &Config,
+        awaits_adoption: bool,
+        out: &mut Out,
+    ) {
+        if let Some(access) = self.bus_access.update(config, awaits_adoption) {
+            self.send_to_control_plane(ToCluster::Access(access), out);
+        }
+    }
+
+    /// See [`BusAccessFeed::on_refused_node`].
+    pub(crate) fn on_refused_node(&mut self, now: Instant) {
+        self.bus_access.on_refused_node(now);
+    }
+
+    /// See [`BusAccessFeed::wants_survey`].
+    pub(crate) fn wants_survey(&self, now: Instant) -> bool {
+        self.bus_access.wants_survey(now)
     }
 
     /// Sends a message to the control plane.

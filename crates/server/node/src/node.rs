@@ -577,6 +577,7 @@ impl Node {
         self.check_clients(now, out);
         self.migrations.drop_idle(now.mono, out);
         self.refresh_certificates(now, out);
+        self.send_bus_access(out);
         let Traffic { repl_input, repl_output, .. } = self.statistics.traffic;
         let (input, output) = (self.metrics.net_input, self.metrics.net_output);
         let (turns, busy_us) = (self.metrics.turns.count, self.metrics.turns.total.as_micros());

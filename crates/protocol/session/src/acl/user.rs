@@ -151,6 +151,11 @@ impl User {
         self.nopass
     }
 
+    /// The SHA-256 hashes of its passwords.
+    pub fn password_digests(&self) -> &[[u8; 32]] {
+        &self.passwords
+    }
+
     /// Whether a connection that starts as this user must authenticate.
     pub fn requires_auth(&self) -> bool {
         !self.nopass || !self.enabled

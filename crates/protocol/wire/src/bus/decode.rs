@@ -1,9 +1,9 @@
 //! Decodes bus packets. Lengths and counts are checked before anything is allocated.
 
 use super::{
-    Body, BusError, Extension, GOSSIP, Gossip, HEADER, Handoff, Header, HeartbeatKind,
-    HoldfastFields, IP_LEN, MAGIC, Name, Packet, SIGNATURE, SlotSet, VERSION, at, extension,
-    is_human_name, kind, light, packet_flag,
+    Authentication, Body, BusError, Digest, Extension, GOSSIP, Gossip, HEADER, Handoff, Header,
+    HeartbeatKind, HoldfastFields, IP_LEN, MAGIC, MAX_PROOFS, Name, Nonce, Packet, SIGNATURE,
+    SlotSet, VERSION, at, extension, is_human_name, kind, light, packet_flag,
 };
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -168,6 +168,21 @@ pub(super) fn body_of(kind: u16, data: &[u8], whole: usize) -> Result<Body, BusE
         kind::HANDOFF_RELEASED => handoff(Handoff::Released),
         kind::HANDOFF_DECLINED => handoff(Handoff::Declined),
         kind::HANDOFF_INHERITANCE => handoff(Handoff::Inheritance),
+        kind::CHALLENGE => {
+            exactly(size_of::<Nonce>())?;
+            Ok(Body::Authentication(Authentication::Challenge(array(data, 0))))
+        }
+        kind::RESPONSE => {
+            let after_nonce = data.get(size_of::<Nonce>()..).unwrap_or_default();
+            let proofs: &[Digest] = after_nonce.as_chunks().0;
+            exactly(size_of::<Nonce>() + size_of::<Digest>() * proofs.len().min(MAX_PROOFS))?;
+            let (nonce, proofs) = (array(data, 0), proofs.to_vec());
+            Ok(Body::Authentication(Authentication::Response { nonce, proofs }))
+        }
+        kind::CONFIRMATION => {
+            exactly(size_of::<Digest>())?;
+            Ok(Body::Authentication(Authentication::Confirmation(array(data, 0))))
+        }
         kind::MODULE => {
             // Module, length, type; the content begins unaligned.
             exactly((u32_at(data, 8) as usize).saturating_add(13))?;

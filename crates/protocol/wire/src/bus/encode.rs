@@ -1,8 +1,8 @@
 //! Encodes bus packets.
 
 use super::{
-    Body, Extension, GOSSIP, Gossip, HEADER, Handoff, Header, HeartbeatKind, IP_LEN, MAGIC, Packet,
-    SIGNATURE, VERSION, at, extension, kind, packet_flag,
+    Authentication, Body, Extension, GOSSIP, Gossip, HEADER, Handoff, Header, HeartbeatKind,
+    IP_LEN, MAGIC, Packet, SIGNATURE, VERSION, at, extension, kind, packet_flag,
 };
 use alloc::vec::Vec;
 
@@ -108,6 +108,19 @@ pub(super) fn put_body(body: &Body, out: &mut Vec<u8>) -> (u16, u16, u16) {
                 Handoff::Declined => kind::HANDOFF_DECLINED,
                 Handoff::Inheritance => kind::HANDOFF_INHERITANCE,
             }
+        }
+        Body::Authentication(Authentication::Challenge(nonce)) => {
+            out.extend_from_slice(nonce);
+            kind::CHALLENGE
+        }
+        Body::Authentication(Authentication::Response { nonce, proofs }) => {
+            out.extend_from_slice(nonce);
+            out.extend_from_slice(proofs.as_flattened());
+            kind::RESPONSE
+        }
+        Body::Authentication(Authentication::Confirmation(proof)) => {
+            out.extend_from_slice(proof);
+            kind::CONFIRMATION
         }
         Body::Module(content) => {
             out.extend_from_slice(content);

@@ -173,6 +173,8 @@ impl Cluster {
         let may_win = !me.is_replica() || announced.primary || self.election.counts_votes();
         let flags = [
             (own_flag::HANDOFF | own_flag::ATOMIC_MIGRATION | own_flag::WITNESS_FAILOVER, true),
+            (own_flag::AUTHENTICATES, true),
+            (own_flag::DECLARED, self.config.is_declared),
             (own_flag::FENCED, announced.primary && me.status.has_fenced),
             (own_flag::NEW_SHARD, announced.primary && me.status.has_new_shard),
             (own_flag::RECOVERING, self.is_recovering()),

@@ -130,6 +130,9 @@ impl Cluster {
     /// Removes a member with its link and slots.
     pub(crate) fn drop_member(&mut self, key: MemberKey, out: &mut Out) {
         self.disconnect_member(key, out);
+        if let Some(member) = self.members.get(key) {
+            self.admission.end_exemption(member.id());
+        }
         self.slots.forget(key, &mut self.members);
         self.reports.forget(key);
         self.exits.forget(key);

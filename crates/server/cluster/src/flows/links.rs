@@ -343,7 +343,7 @@ impl Cluster {
                             if self.is_outdated(conn) {
                                 swap_client_ports(&mut packet);
                             }
-                            self.handle_packet(now, conn, packet, out);
+                            self.admit_packet(now, conn, packet, length, out);
                         }
                         Err(error) => self.log_invalid_packet(conn, error, out),
                     }

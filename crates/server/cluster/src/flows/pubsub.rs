@@ -43,7 +43,9 @@ impl Cluster {
         let my_primary = me.primary().unwrap_or(me.id());
         let others = self.members.others().filter(|(_, member)| {
             let of_shard = member.primary().unwrap_or(member.id()) == my_primary;
-            !member.is(flag::HANDSHAKE) && (of_shard || !shard)
+            let is_admitted =
+                member.conn().is_some_and(|conn| self.admits(conn, Some(member.id())));
+            !member.is(flag::HANDSHAKE) && is_admitted && (of_shard || !shard)
         });
         others.filter_map(|(_, member)| Some((member.conn()?, member.light))).collect()
     }

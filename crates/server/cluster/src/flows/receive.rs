@@ -138,6 +138,10 @@ impl Cluster {
     ) {
         let link = self.links.get(conn);
         let key = link.and_then(|link| link.to.or(link.from.and_then(|id| self.members.key(id))));
+        let peer = key.and_then(|key| self.members.get(key)).map(Member::id);
+        if !self.admits(conn, peer) {
+            return self.refuse_link(now, conn, peer, out);
+        }
         let member = key.and_then(|key| self.members.get_mut(key));
         let Some(member) = member.filter(|member| !member.is(flag::HANDSHAKE)) else {
             let text = "Closing a cluster link: Pub/Sub message received from an unknown node";

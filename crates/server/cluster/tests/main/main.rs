@@ -1,6 +1,7 @@
 //! The control plane on virtual time: three primaries and three replicas under faults.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
 
+mod admission;
 mod best_replica;
 mod checkers;
 mod failover_races;

@@ -38,11 +38,11 @@ pub(crate) struct Rig {
     checkers: Checkers,
 }
 
-fn ip(index: usize) -> IpAddr {
+pub(crate) fn ip(index: usize) -> IpAddr {
     Ipv4Addr::new(10, 0, 0, index as u8 + 1).into()
 }
 
-fn config(node_timeout: u64) -> Config {
+pub(crate) fn config(node_timeout: u64) -> Config {
     Config { port: 7000, bus_port: 17000, node_timeout, ..Config::default() }
 }
 

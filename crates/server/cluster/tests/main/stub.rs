@@ -211,7 +211,7 @@ impl Stub {
             }
             ToNode::ResumeWrites => self.paused = false,
             ToNode::ReportState | ToNode::CopyFromReplica | ToNode::RetryCopies => {}
-            ToNode::GivenUp(_) => {}
+            ToNode::GivenUp(_) | ToNode::RefusedNode => {}
             ToNode::Forwarded { .. } | ToNode::FailoverAborted { .. } => {}
             ToNode::ResumeGive(_) | ToNode::MigrationApplied { .. } | ToNode::Claimed { .. } => {}
             ToNode::AskWitnesses { .. } => panic!("the stub is never in lossless mode"),

@@ -206,6 +206,7 @@ pub fn control(config: &Config) -> cluster::Config {
         migration_barrier: (cluster.allow_replica_migration && !config.is_declared())
             .then_some(cluster.migration_barrier),
         link_limit: cluster.limits.link,
+        is_declared: config.is_declared(),
     }
 }
 

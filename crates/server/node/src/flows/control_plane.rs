@@ -66,6 +66,10 @@ impl Node {
                 clustering.set_given_up(nodes);
                 self.lossless.wake();
             }
+            ToNode::RefusedNode => {
+                clustering.on_refused_node(now.mono);
+                self.manager.wake();
+            }
             ToNode::Message(published) => {
                 let topic = if published.sharded { Topic::Shard } else { Topic::Channel };
                 self.subscriptions.publish(topic, &published.channel, &published.message, false);
@@ -363,11 +367,21 @@ impl Node {
     }
 
     /// Sends the changed configuration to the control plane and the proxy.
-    pub(super) fn send_settings(&self, out: &mut Out) {
+    pub(super) fn send_settings(&mut self, out: &mut Out) {
+        // The keys come first, because a node that becomes declared uses them at once.
+        self.send_bus_access(out);
         if let Some(clustering) = &self.clustering {
             let config = config::cluster::control(&self.config);
             clustering.send_to_control_plane(ToCluster::Settings(Box::new(config)), out);
             clustering.send_proxy_settings(&self.config, out);
+        }
+    }
+
+    /// Tells the control plane who may use the cluster bus, if that has changed.
+    pub(crate) fn send_bus_access(&mut self, out: &mut Out) {
+        let awaits_adoption = !self.is_member() && !self.lossless.is_reading();
+        if let Some(clustering) = &mut self.clustering {
+            clustering.send_bus_access(&self.config, awaits_adoption, out);
         }
     }
 

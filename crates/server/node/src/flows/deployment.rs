@@ -290,6 +290,8 @@ impl Node {
         self.update_placement(&own);
         self.check_generation(&own, now, out);
         if self.clustering.is_some() {
+            self.exempt_older_peers(&own, out);
+            self.send_bus_access(out);
             self.introduce_members(&own, out);
             self.update_proxy_deployment(now, out);
         } else {
@@ -326,6 +328,7 @@ impl Node {
         lacks_witnesses
             || topology.is_some_and(|topology| !topology.ok)
             || self.lossless.has_unknown_replica()
+            || self.clustering.as_ref().is_some_and(|clustering| clustering.wants_survey(now))
     }
 
     fn cluster_nodes(&self) -> Vec<ClusterNode> {
@@ -344,6 +347,19 @@ impl Node {
         };
         let nodes = topology.nodes.iter().zip(has_slots);
         nodes.filter(|(node, _)| !node.myself && !node.handshake).map(describe).collect()
+    }
+
+    /// Sends the control plane the peers whose release cannot authenticate on the cluster bus.
+    fn exempt_older_peers(&self, own: &Report, out: &mut Out) {
+        let Some(clustering) = &self.clustering else { return };
+        for (_, peer) in self.manager.all_reports() {
+            if !peer.authenticates_bus
+                && (peer.name == own.name || own.shares_deployment(peer))
+                && let Some(id) = NodeId::parse(peer.node.as_bytes())
+            {
+                clustering.send_to_control_plane(ToCluster::Exempt(id), out);
+            }
+        }
     }
 
     /// Sends the control plane the members that it does not know, or knows at another address.

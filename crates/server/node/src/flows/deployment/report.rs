@@ -78,6 +78,7 @@ impl Node {
             balanced_for: membership.map_or(0, |membership| membership.balanced_for),
             may_be_superseded: self.manager.may_be_superseded(),
             has_older_peers: self.has_older_peers(),
+            authenticates_bus: true,
             pollers: self.unknown_pollers(now.mono),
             has_silent_replica: self.has_silent_replica(now.mono),
             ..Report::default()
