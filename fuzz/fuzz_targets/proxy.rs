@@ -78,8 +78,8 @@ const REPLIES: &[&str] = &[
 fn start(kind: u8) -> Bench {
     let pool = |more: &str| {
         let file = format!(
-            "p:\n  listen: a:1\n  redis: true\n  {more}\n  servers:\n   - 127.0.0.1:1:1\n   - \
-             127.0.0.1:2:1\n"
+            "p:\n  listen: a:1\n  redis: true\n  filter_commands: false\n  {more}\n  servers:\n   \
+             - 127.0.0.1:1:1\n   - 127.0.0.1:2:1\n"
         );
         BackendConfig::Pool(
             NutcrackerConfig::read(file.as_bytes()).expect("a pool").pools.remove(0),

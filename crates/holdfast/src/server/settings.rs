@@ -8,8 +8,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use wire::text_file::{MAX_BYTES, TOO_LARGE};
 
-/// Makes `no` the default of `protected-mode`, as in the official images. Unlike
-/// `--protected-mode no`, it does not override the configuration file.
+/// Lets other containers connect without a password, as the official images do, but no client with
+/// a public address. A `protected-mode` directive overrides it.
 const UNPROTECTED_FLAG: &[u8] = b"--unprotected-by-default";
 
 /// The configuration and its origin.

@@ -135,7 +135,8 @@ fn pool(server: &Server, has_password: bool) -> Server {
     start_pool(|port| {
         let auth = if has_password { "  redis_auth: secret\n" } else { "" };
         let servers = format!("  servers:\n   - 127.0.0.1:{}:1\n", server.port);
-        format!("p:\n  listen: 0.0.0.0:{port}\n  redis: true\n{auth}{servers}")
+        let open = "  filter_commands: false\n  protected_mode: false\n";
+        format!("p:\n  listen: 0.0.0.0:{port}\n  redis: true\n{open}{auth}{servers}")
     })
 }
 

@@ -15,7 +15,7 @@ fn pool(servers: &[u16], lines: &str) -> Server {
     start_pool(|port| {
         let mut text =
             format!("shop:\n  listen: 127.0.0.1:{port}\n  redis: true\n  hash: murmur\n");
-        text += &format!("  {lines}\n  servers:\n");
+        text += &format!("  filter_commands: false\n  {lines}\n  servers:\n");
         for (name, port) in servers.iter().enumerate() {
             text += &format!("   - 127.0.0.1:{port}:1 server{name}\n");
         }

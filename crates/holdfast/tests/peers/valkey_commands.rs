@@ -24,7 +24,8 @@ fn run(client: &mut Client, lines: &str) -> Vec<String> {
 /// A proxy for a pool of two new servers.
 fn pool() -> (Server, [Server; 2]) {
     let servers = [Server::start(), Server::start()];
-    (start_pool(|port| pool_config(port, &[], &[servers[0].port, servers[1].port])), servers)
+    let ports = [servers[0].port, servers[1].port];
+    (start_pool(|port| pool_config(port, &["filter_commands: false"], &ports)), servers)
 }
 
 #[test]

@@ -18,6 +18,8 @@ pub struct Route {
     /// If the sender of the route is that server: its listener, which gets the sockets of new
     /// clients. It then has to close them when the route changes.
     pub listener: Option<Token>,
+    /// Clients with a public address are rejected. The server sees only the proxy's address.
+    pub private_only: bool,
 }
 
 /// Tells the proxy that the server of the named route is about to be replaced, without any loss.

@@ -19,6 +19,8 @@ pub struct Status {
     pub not_ready: Option<&'static str>,
     /// Whether remote clients are rejected, as in protected mode.
     pub local_only: bool,
+    /// Whether a client has to have a [private](crate::is_private_address) address.
+    pub private_only: bool,
     /// Lines of `name:value`, as in INFO.
     pub fields: String,
 }

@@ -30,6 +30,11 @@ pub const DENIED: &str = "-DENIED Redis is running in protected mode because pro
     one of the above things in order for the server to start accepting connections from the \
     outside.\r\n";
 
+/// The reply to a client that [`Admission::private_only`] rejects.
+pub const DENIED_PUBLIC: &str = "-DENIED No password is set, so connections are only accepted \
+    from loopback and private addresses. Set a password. To accept any client without one, set \
+    'protected-mode no', or 'protected_mode: false' in a twemproxy pool.\r\n";
+
 /// The error for a client beyond `maxclients`.
 pub const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
 /// The error for a client that has not authenticated.
@@ -68,6 +73,9 @@ pub struct Admission {
     pub certificate_user: CertificateUser,
     /// `protected-mode`.
     pub protected_mode: bool,
+    /// Without a password, only loopback and private addresses may connect. This takes the place of
+    /// `protected-mode no` where that is the default, until the operator sets the directive.
+    pub private_only: bool,
     /// `enable-debug-command`.
     pub debug_command: Allowed,
     /// `enable-protected-configs`.
@@ -89,6 +97,7 @@ impl Default for Admission {
             acl: Acl::default(),
             certificate_user: CertificateUser::Off,
             protected_mode: true,
+            private_only: false,
             debug_command: Allowed::No,
             protected_configs: Allowed::No,
             renames: Renames::default(),
@@ -116,6 +125,8 @@ impl Admission {
             out.queue(conn, format!("-{TOO_MANY_CLIENTS}\r\n").as_bytes());
         } else if self.is_local_only() && !is_local(peer) {
             out.queue(conn, DENIED.as_bytes());
+        } else if self.is_private_only() && is_public(peer) {
+            out.queue(conn, DENIED_PUBLIC.as_bytes());
         } else {
             sessions.open(conn, peer.clone(), now, user);
             let login = out.take_client_certificate().zip(sessions.get_mut(conn));
@@ -136,6 +147,11 @@ impl Admission {
     /// Whether protected mode rejects remote clients.
     pub fn is_local_only(&self) -> bool {
         self.protected_mode && self.acl.default_user().is_nopass()
+    }
+
+    /// Whether clients with a public address are rejected for want of a password.
+    pub fn is_private_only(&self) -> bool {
+        self.private_only && !self.acl.default_user().requires_auth()
     }
 
     /// Authenticates a new session as the enabled user that its certificate names, if any.
@@ -222,6 +238,11 @@ impl Admission {
         }
         args[2..].iter().step_by(2).try_for_each(|name| self.check_directive(name, session))
     }
+}
+
+/// Whether a peer's address is neither a loopback nor a private one.
+pub fn is_public(peer: &Peer) -> bool {
+    matches!(peer, Peer::Tcp { remote, .. } if !machine::is_private_address(remote.ip()))
 }
 
 /// The command or subcommand of a request whose first word names `spec`. `exists` says whether this

@@ -89,7 +89,11 @@ async fn metrics(
 ) -> Response {
     let status = exporter.source.read(Detail::Statistics).await;
     let is_remote = !peer.ip().to_canonical().is_loopback();
-    if is_remote && status.as_ref().is_some_and(|status| status.local_only) {
+    let is_public = !machine::is_private_address(peer.ip());
+    let is_rejected = status
+        .as_ref()
+        .is_some_and(|status| is_remote && status.local_only || is_public && status.private_only);
+    if is_rejected {
         return (StatusCode::FORBIDDEN, PROTECTED).into_response();
     }
     let text = translate::metrics(exporter.program, status.as_deref()).encode();

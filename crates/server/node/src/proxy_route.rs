@@ -43,6 +43,8 @@ pub(crate) struct Destination {
     pub(crate) primary: Option<Address>,
     /// This server's listener, if it is that primary.
     pub(crate) listener: Option<Token>,
+    /// See [`Route::private_only`].
+    pub(crate) private_only: bool,
 }
 
 /// A manual failover that has been announced to the proxy ports.
@@ -87,11 +89,13 @@ impl ProxyRoute {
     fn with_read_route(&self, route: Route) -> impl Iterator<Item = Route> + use<> {
         let port = self.replica_set.as_ref().map_or(0, |replica_set| replica_set.read_port);
         let (name, target) = (format!("{} (reads)", route.name), route.target.clone());
+        let private_only = route.private_only;
         [route].into_iter().chain((port != 0).then_some(Route {
             name,
             port,
             target,
             listener: None,
+            private_only,
         }))
     }
 
@@ -104,12 +108,12 @@ impl ProxyRoute {
         port: u16,
         out: &mut Out,
     ) -> Option<Address> {
-        let Destination { primary, listener } = destination;
+        let Destination { primary, listener, private_only } = destination;
         let nowhere = Target { host: String::new(), port: 0 };
         let target = primary.as_ref().map_or(nowhere, Address::target);
         // The proxy knows a route by its name, so a renamed deployment keeps that of its open port.
         let name = self.route.as_ref().map_or(name, |open| &open.name).into();
-        let route = Route { name, port, target, listener };
+        let route = Route { name, port, target, listener, private_only };
         if let Some(forwarder) = self.forwarder
             && self.route.as_ref() != Some(&route)
         {

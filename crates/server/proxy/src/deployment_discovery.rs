@@ -230,7 +230,13 @@ impl Following {
         let name = self.route.clone();
         out.send_message(
             self.forwarder,
-            Box::new(Route { name, port: config.port, target, listener: None }),
+            Box::new(Route {
+                name,
+                port: config.port,
+                target,
+                listener: None,
+                private_only: false,
+            }),
         );
     }
 

@@ -147,7 +147,13 @@ impl PrimaryDiscovery {
         self.current = Some(target.clone());
         out.send_message(
             self.config.forwarder,
-            Box::new(Route { name, port: self.config.port, target, listener: None }),
+            Box::new(Route {
+                name,
+                port: self.config.port,
+                target,
+                listener: None,
+                private_only: false,
+            }),
         );
     }
 }

@@ -4,6 +4,7 @@ use crate::group::Group;
 use crate::sentinel::Sentinel;
 use connector::{HoldRoute, Route, Target};
 use machine::Out;
+use session::Admission;
 use std::collections::BTreeMap;
 
 /// The routes last sent, and the state change that they reflect.
@@ -13,11 +14,14 @@ pub(crate) struct Routes {
     change: Option<u64>,
 }
 
-fn route(group: &Group) -> Route {
+fn route(group: &Group, admission: &Admission) -> Route {
     // By IP address: the port keeps working when the primary's name stops resolving.
     let address = group.address();
     let target = Target { host: address.announced_host(false).into(), port: address.port };
-    Route { name: group.name.clone(), port: group.settings.proxy_port, target, listener: None }
+    // A password of the servers protects the port, whether or not the Sentinel has one.
+    let private_only = admission.private_only && group.settings.login.password.is_empty();
+    let (name, port) = (group.name.clone(), group.settings.proxy_port);
+    Route { name, port, target, listener: None, private_only }
 }
 
 impl Sentinel {
@@ -40,8 +44,9 @@ impl Sentinel {
             return;
         }
         let wanted = self.groups.values().filter(|group| group.settings.proxy_port > 0);
-        let wanted: BTreeMap<String, Route> =
-            wanted.map(|group| (group.name.clone(), route(group))).collect();
+        let wanted: BTreeMap<String, Route> = wanted
+            .map(|group| (group.name.clone(), route(group, &self.server_config.admission)))
+            .collect();
         let previous = std::mem::replace(&mut self.routes.sent, wanted);
         let wanted = &self.routes.sent;
         for (name, old) in &previous {

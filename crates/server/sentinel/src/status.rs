@@ -13,6 +13,7 @@ impl Sentinel {
         let mut status = Status {
             not_ready: (!self.stats.ready).then_some("starting"),
             local_only: self.server_config.admission.is_local_only(),
+            private_only: self.server_config.admission.is_private_only(),
             ..Status::default()
         };
         if detail == Detail::Statistics {

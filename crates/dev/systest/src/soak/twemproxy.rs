@@ -26,8 +26,8 @@ struct Excuse {
 const EXCUSES: &[Excuse] = &[
     Excuse {
         test: "test_msetnx",
-        fails_with: "don't hash to the same slot",
-        reason: "MSETNX over several servers gets an error, not a closed connection",
+        fails_with: "is rejected",
+        reason: "MSETNX gets an error, not a closed connection",
     },
     Excuse {
         test: "test_ping_quit",

@@ -76,18 +76,13 @@ fn statistics() -> Result<String> {
 
 /// nutcracker closes the connection; Holdfast replies.
 fn refusals(side: Program) -> Result<()> {
-    for (line, ours) in [
-        ("KEYS 9999:*", "[9999:user]"),
-        ("SELECT 1", "-ERR DB index is out of range"),
-        ("MULTI", "+OK"),
-    ] {
+    for line in ["KEYS 9999:*", "SELECT 1", "MULTI"] {
         let mut client = Client::connect(BETA);
         client.send(&requests([line]));
         let said = client.rest_or_reply();
-        ensure!(
-            said == if side == Program::Holdfast { ours } else { "" },
-            "{side:?}, {line}: {said}"
-        );
+        let is_refused =
+            if side == Program::Holdfast { said.contains("is rejected") } else { said.is_empty() };
+        ensure!(is_refused, "{side:?}, {line}: {said}");
     }
     Ok(())
 }

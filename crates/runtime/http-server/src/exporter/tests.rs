@@ -42,6 +42,18 @@ fn protected_mode_hides_metrics_from_remote_clients_but_answers_their_probes() {
 }
 
 #[test]
+fn a_server_for_private_addresses_hides_its_metrics_from_public_ones() {
+    let status = Status { private_only: true, ..Status::default() };
+    let exporter = Exporter::new(Program::Server, move |_, answer| {
+        answer(&status, &ProcessMetrics::default())
+    });
+    for (peer, code) in [("192.0.2.1:1", 403), ("10.0.0.1:1", 200)] {
+        let (_server, address) = start(&exporter, peer);
+        assert_eq!(fetch(address, "/metrics").0, code, "{peer}");
+    }
+}
+
+#[test]
 fn a_stalled_event_loop_is_reported_and_gets_one_request_from_each_endpoint() {
     let (sender, requests) = mpsc::channel();
     let request = Box::new(move |_, answer: Answer| sender.send(answer).unwrap());

@@ -27,7 +27,9 @@ impl Node {
     /// Answers [`Machine::status`](machine::Machine::status).
     pub(crate) fn report_status(&mut self, now: Now, detail: Detail, out: &mut Out) -> Status {
         let local_only = self.config.admission.is_local_only();
-        let mut status = Status { not_ready: self.not_ready(now), local_only, ..Status::default() };
+        let private_only = self.config.admission.is_private_only();
+        let not_ready = self.not_ready(now);
+        let mut status = Status { not_ready, local_only, private_only, ..Status::default() };
         if detail == Detail::Statistics {
             status.fields = self.info(&[b"all"], None, now, out);
             self.state_fields(now, &mut status);

@@ -61,13 +61,14 @@ pub fn read(text: &[u8], open: Open<'_>) -> Result<Config, String> {
     reader.finish()
 }
 
-/// The same, with `protected-mode no` as the default.
+/// The same, but without `protected-mode`, private addresses may connect without a password.
 ///
 /// # Errors
 /// As [`read`].
 pub fn read_unprotected(text: &[u8], open: Open<'_>) -> Result<Config, String> {
     let mut reader = Reader::default();
     reader.config.admission.protected_mode = false;
+    reader.config.admission.private_only = true;
     reader.config.process.source.is_unprotected = true;
     reader.text(text, open)?;
     reader.finish()
@@ -82,6 +83,7 @@ pub fn read_sentinel(text: &[u8], open: Open<'_>) -> Result<(Config, Vec<Sentine
     reader.config.port = 26379;
     // Other Sentinels come from other hosts.
     reader.config.admission.protected_mode = false;
+    reader.config.admission.private_only = true;
     reader.config.process.system.sentinel = true;
     reader.text(text, open)?;
     let lines = reader.sentinel.take().unwrap_or_default();

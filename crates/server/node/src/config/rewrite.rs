@@ -36,9 +36,13 @@ pub fn rewrite(config: &Config, text: &[u8], extent: Extent) -> Vec<u8> {
         }
     }
     for row in rows().filter(|row| !written.contains(&row.name)) {
-        let is_unprotected = row.name == "protected-mode" && config.process.source.is_unprotected;
-        let default = if is_unprotected { "no" } else { row.default };
-        if extent == Extent::Set && config.to_write(row) == default.as_bytes() {
+        let is_omitted = if row.name == "protected-mode" && config.process.source.is_unprotected {
+            // Neither value stands for this default.
+            config.admission.private_only
+        } else {
+            extent == Extent::Set && config.to_write(row) == row.default.as_bytes()
+        };
+        if is_omitted {
             continue;
         }
         if !signed {
@@ -122,9 +126,13 @@ mod tests {
     #[test]
     fn protected_mode_is_written_if_it_is_not_the_default_of_this_process() {
         let mut config = super::super::read_unprotected(b"", &mut |_| Ok(Vec::new())).unwrap();
-        config.apply("protected-mode", &["yes"]).unwrap();
-        let text = String::from_utf8(rewrite(&config, b"", Extent::Set)).unwrap();
-        assert!(text.contains("protected-mode yes"), "{text}");
+        let text = String::from_utf8(rewrite(&config, b"", Extent::All)).unwrap();
+        assert!(!text.contains("\nprotected-mode"), "{text}");
+        for value in ["no", "yes"] {
+            config.apply("protected-mode", &[value]).unwrap();
+            let text = String::from_utf8(rewrite(&config, b"", Extent::Set)).unwrap();
+            assert!(text.contains(&format!("protected-mode {value}")), "{text}");
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::{Config, Directive};
 pub struct Source {
     /// Its absolute path; empty if there is none.
     pub path: String,
-    /// Without a directive, `protected-mode` is `no`.
+    /// Without `protected-mode`, private addresses may connect without a password.
     pub(super) is_unprotected: bool,
     stand_ins: Vec<NameOverride>,
 }

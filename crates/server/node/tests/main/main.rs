@@ -16,6 +16,7 @@ mod full_sync;
 mod functions;
 mod lossless;
 mod migrate;
+mod private_addresses;
 mod pubsub_and_tracking;
 mod random_faults;
 mod recovery;

@@ -7,7 +7,7 @@ use crate::greeting::Transport;
 use crate::resumption::Resumption;
 use connector::{ReturnedClient, RouteTls};
 use machine::{Action, ConnId, Instant, Out, Peer, Token};
-use session::admission::TOO_MANY_CLIENTS;
+use session::admission::{DENIED_PUBLIC, TOO_MANY_CLIENTS, is_public};
 
 impl Forwarder {
     pub(super) fn accepted(
@@ -32,6 +32,10 @@ impl Forwarder {
         let Some(route) = name.map(String::from) else { return out.close(conn) };
         if self.pairs.count() + self.waiting.len() >= self.max_clients {
             out.queue(conn, format!("-{TOO_MANY_CLIENTS}\r\n").as_bytes());
+            return out.close_after_flush(conn);
+        }
+        if is_public(peer) && self.ports.route(&route).is_some_and(|route| route.private_only) {
+            out.queue(conn, DENIED_PUBLIC.as_bytes());
             return out.close_after_flush(conn);
         }
         let entry = match peer {

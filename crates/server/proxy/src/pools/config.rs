@@ -46,7 +46,8 @@ pub struct Pool {
     pub preconnect: bool,
     /// The servers' password, which clients must also authenticate with.
     pub redis_auth: Option<Vec<u8>>,
-    /// The database selected on each server connection.
+    /// The database selected on each server connection. As in nutcracker, SELECT precedes AUTH, so
+    /// a server that requires a password stays in database 0.
     pub redis_db: u32,
     /// Maximum number of connections per server; at least 1.
     pub server_connections: u32,
@@ -73,6 +74,8 @@ pub struct Listen {
     pub reuseport: bool,
     /// Rejects the commands that nutcracker rejects.
     pub filter_commands: bool,
+    /// Without `redis_auth`, rejects clients that have a public address.
+    pub protected_mode: bool,
 }
 
 /// A TCP or Unix socket address.
@@ -105,14 +108,6 @@ pub struct Server {
 }
 
 impl Pool {
-    /// Whether any remote client can run administrative commands through it.
-    fn is_exposed(&self) -> bool {
-        let PoolAddress::Tcp(Target { host, .. }) = &self.listen.endpoint else { return false };
-        let is_loopback = |ip: core::net::IpAddr| ip.to_canonical().is_loopback();
-        let is_local = host == "localhost" || host.parse().is_ok_and(is_loopback);
-        !is_local && self.redis_auth.is_none() && !self.listen.filter_commands
-    }
-
     /// Returns everything that determines key placement, as a string for comparison.
     pub fn layout(&self) -> String {
         let servers: Vec<_> = self.servers.iter().map(|one| (&one.name, one.weight)).collect();
@@ -144,28 +139,10 @@ impl NutcrackerConfig {
         Ok(settings)
     }
 
-    /// Returns a warning for each pool that behaves differently than under nutcracker.
+    /// Returns a warning for each pool that is not served.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let why = "is for memcached, and not served: it has no \"redis: true\"";
-        let passed_over = move |name: &String| format!("Pool {} {why}", quoted(name));
-        // Keys written through nutcracker would appear to be missing.
-        let moved = self.pools.iter().filter(|pool| pool.redis_auth.is_some() && pool.redis_db > 0);
-        let exposed = self.pools.iter().filter(|pool| pool.is_exposed()).map(|pool| {
-            format!(
-                "Pool {} accepts remote clients without a password, and forwards commands that \
-                 nutcracker rejects, such as FLUSHALL and CONFIG SET. Set \"filter_commands: \
-                 true\" or \"redis_auth\"",
-                quoted(&pool.name)
-            )
-        });
-        self.ignored_pools.iter().map(passed_over).chain(exposed).chain(moved.map(|pool| {
-            let (name, db) = (quoted(&pool.name), pool.redis_db);
-            format!(
-                "Pool {name} uses database {db}. With \"redis_auth\", nutcracker 0.5 ignores \
-                 \"redis_db\" and uses database 0: remove \"redis_db\" to access the keys that \
-                 it has written"
-            )
-        }))
+        self.ignored_pools.iter().map(move |name| format!("Pool {} {why}", quoted(name)))
     }
 }
 
@@ -213,19 +190,6 @@ alpha:
     }
 
     #[test]
-    fn a_pool_that_lets_remote_clients_run_any_command_gets_a_warning() {
-        for (listen, warnings) in [
-            ("127.0.0.1:1", 0),
-            ("0.0.0.0:1", 1),
-            ("0.0.0.0:1\n  redis_auth: secret", 0),
-            ("0.0.0.0:1\n  filter_commands: true", 0),
-        ] {
-            let settings = read(&with("127.0.0.1:22121", listen)).unwrap();
-            assert_eq!(settings.warnings().count(), warnings, "{listen}");
-        }
-    }
-
-    #[test]
     fn defaults_are_those_of_nutcracker() {
         let pool = read(PLAIN).unwrap().pools.remove(0);
         let expected = Pool {
@@ -235,7 +199,8 @@ alpha:
                 mode: None,
                 backlog: 512,
                 reuseport: false,
-                filter_commands: false,
+                filter_commands: true,
+                protected_mode: true,
             },
             hash: Hash::Fnv1aOf64,
             hash_tag: None,
@@ -294,7 +259,8 @@ gamma:
                 mode: Some(0o660),
                 backlog: 1024,
                 reuseport: true,
-                filter_commands: false,
+                filter_commands: true,
+                protected_mode: true,
             },
             hash: Hash::Murmur,
             hash_tag: Some((b'{', b'}')),
@@ -353,15 +319,6 @@ gamma:
         assert_eq!(settings.ignored_pools, ["beta"]);
         assert!(read(&other).unwrap_err().starts_with("has no pool with \"redis: true\""));
         assert!(read(&format!("{}{PLAIN}", other.replace("6379", "x"))).is_err());
-    }
-
-    #[test]
-    fn a_database_that_nutcracker_does_not_use_is_reported() {
-        let remarks = |new| read(&with("hash: fnv1a_64", new)).unwrap().warnings().collect();
-        let [both, auth, db]: [String; 3] =
-            ["redis_auth: x\n  redis_db: 3", "redis_auth: x", "redis_db: 3"].map(remarks);
-        assert!(both.starts_with("Pool \"alpha\" uses database 3."), "{both}");
-        assert_eq!([auth, db], ["", ""]);
     }
 
     #[test]

@@ -42,7 +42,10 @@ impl Frontend {
             BackendConfig::Pool(pool) => pool.redis_auth.clone().unwrap_or_default(),
             BackendConfig::Cluster(_) => Vec::new(),
         };
+        let private_only =
+            matches!(&servers, BackendConfig::Pool(pool) if pool.listen.protected_mode);
         let admission = Admission {
+            private_only,
             acl: Acl::with_password(&password),
             protected_mode: false,
             // The servers may take every client of a proxy on their host for a local one.

@@ -96,10 +96,13 @@ impl Frontends {
         self.all[0].admission = admission.for_proxy();
     }
 
-    /// Sets the client limit and the command filter of a frontend.
-    pub(crate) fn set_limits(&mut self, front: u16, max_clients: u32, filters_commands: bool) {
-        let frontend = &mut self.all[usize::from(front)];
+    /// Gives the frontend `to` the restrictions that `from` has for its clients and their commands.
+    pub(crate) fn copy_limits(&mut self, from: u16, to: u16) {
+        let Frontend { ref admission, filters_commands, .. } = self[from];
+        let (max_clients, private_only) = (admission.max_clients, admission.is_private_only());
+        let frontend = &mut self.all[usize::from(to)];
         frontend.admission.max_clients = max_clients;
+        frontend.admission.private_only = private_only;
         frontend.filters_commands = filters_commands;
     }
 

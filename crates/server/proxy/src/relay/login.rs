@@ -13,6 +13,9 @@ pub(crate) struct Login {
     pub(crate) credentials: Option<Credentials>,
     pub(crate) protocol: Protocol,
     pub(crate) db: u32,
+    /// The database is selected before AUTH, and so only on a server that requires no password.
+    /// nutcracker does that, and the keys that it has written have to be found.
+    pub(crate) selects_first: bool,
     /// For [probes](super::probes), which need connections of their own.
     pub(crate) is_probe: bool,
     pub(crate) mode: Mode,
@@ -36,7 +39,7 @@ impl Login {
     /// This login with other credentials.
     pub(crate) fn with_credentials(&self, credentials: Credentials, session: &Session) -> Self {
         let (protocol, db, mode) = (session.protocol, session.db, self.mode.clone());
-        Login { credentials: Some(credentials), protocol, db, is_probe: false, mode }
+        Login { credentials: Some(credentials), protocol, db, mode, ..Login::default() }
     }
 
     /// The client whose keys the connections of this login track.
@@ -48,13 +51,18 @@ impl Login {
     pub(crate) fn of_pool(pool: &Pool) -> Self {
         let password = pool.redis_auth.clone();
         let credentials = password.map(|password| Credentials { user: None, password });
-        Login { credentials, db: pool.redis_db, ..Login::default() }
+        let selects_first = credentials.is_some() && pool.redis_db != 0;
+        Login { credentials, db: pool.redis_db, selects_first, ..Login::default() }
     }
 
     /// Returns the encoded handshake requests and their count. With `resets`, a login without
     /// credentials starts with RESET.
     pub(crate) fn greeting(&self, resets: bool, renames: &Renames) -> (Vec<u8>, u32) {
         let (mut encoded, mut count) = (Vec::new(), 0);
+        if self.selects_first {
+            renames.encode(CommandId::Select, &[self.db.to_string().as_bytes()], &mut encoded);
+            count += 1;
+        }
         if let Some(credentials) = &self.credentials {
             encode_auth(credentials, renames, &mut encoded);
             count += 1;
@@ -66,7 +74,7 @@ impl Login {
             renames.encode(CommandId::Hello, &[b"3"], &mut encoded);
             count += 1;
         }
-        if self.db != 0 {
+        if self.db != 0 && !self.selects_first {
             renames.encode(CommandId::Select, &[self.db.to_string().as_bytes()], &mut encoded);
             count += 1;
         }
@@ -144,6 +152,7 @@ impl Logins {
             credentials: None,
             protocol: Protocol::Resp2,
             db: 0,
+            selects_first: false,
             is_probe: false,
             mode: Mode::Plain,
         };

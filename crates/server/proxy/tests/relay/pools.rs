@@ -1,4 +1,4 @@
-//! Pools: ejection of servers, unknown commands and the command filter.
+//! Pools: ejection of servers, unknown commands, the command filter, admission and databases.
 
 use crate::rig::{Client, Rig};
 
@@ -73,10 +73,38 @@ fn an_unknown_command_is_routed_by_its_key_or_rejected() {
 
 #[test]
 fn the_filter_rejects_what_nutcracker_rejects() {
-    let mut rig = Rig::pool("filter_commands: true");
+    let mut rig = Rig::default_pool("");
     let (client, server) = client_and_server(&mut rig);
     for line in ["FLUSHALL", "CONFIG SET save x", "XADD a * f v", "MULTI", "X.SET a"] {
-        assert!(rig.ask(&client, line).ends_with("this pool has filter_commands"), "{line}");
+        assert!(rig.ask(&client, line).ends_with("'filter_commands: false'"), "{line}");
     }
     assert_eq!(rig.ask(&client, "PING; EVAL x 1 a"), format!("PONG; {server}"));
+}
+
+#[test]
+fn without_a_password_a_pool_serves_only_private_addresses() {
+    const PUBLIC: [u8; 4] = [192, 0, 2, 1];
+    for (lines, ip, reply) in [
+        ("", [192, 168, 0, 1], "PONG"),
+        ("", PUBLIC, "-DENIED"),
+        ("cluster: 127.0.0.1:3", PUBLIC, "-DENIED"),
+        ("redis_auth: secret", PUBLIC, "-NOAUTH"),
+        ("protected_mode: false", PUBLIC, "PONG"),
+    ] {
+        let mut rig = Rig::default_pool(lines);
+        let client = rig.remote_client(ip);
+        let replies = rig.ask(&client, "PING");
+        assert!(replies.starts_with(reply), "{lines}: {replies}");
+    }
+}
+
+/// nutcracker 0.5 sends these two requests in this order, and ignores an error of the first.
+#[test]
+fn the_database_is_selected_before_the_password_is_sent() {
+    let mut rig = Rig::default_pool("redis_auth: secret\n  redis_db: 3");
+    (1..=2).for_each(|server| rig.answers(server, "SELECT", "-NOAUTH Authentication required."));
+    let client = rig.client();
+    assert_eq!(rig.ask(&client, "AUTH secret"), "OK");
+    let server = rig.ask(&client, "GET a").parse().expect("a server's number");
+    assert_eq!(rig.log(server, &[""]), ["SELECT 3", "AUTH secret", "GET a"]);
 }

@@ -13,6 +13,7 @@ use std::rc::Rc;
 use wire::value::Value;
 
 const ENTRY: u16 = 6379;
+const UNFILTERED: &str = "filter_commands: false";
 /// In place of an answer: the server closes the connection.
 pub(crate) const CLOSE: &str = "close";
 /// In place of a request: the end of a connection's input.
@@ -140,13 +141,19 @@ impl Rig {
     }
 
     /// A relay for a pool of servers 1 and 2, with extra configuration lines.
+    /// It forwards all commands.
     pub(crate) fn pool(lines: &str) -> Self {
+        Rig::default_pool(&format!("{UNFILTERED}\n  {lines}"))
+    }
+
+    /// The same with only these lines.
+    pub(crate) fn default_pool(lines: &str) -> Self {
         Rig::new(pool_config(lines))
     }
 
     /// Reloads the relay's configuration with these extra lines for the pool, and a client limit.
     pub(crate) fn reload_pool(&mut self, lines: &str, max_clients: u32) {
-        let mut frontend = frontend(pool_config(lines));
+        let mut frontend = frontend(pool_config(&format!("{UNFILTERED}\n  {lines}")));
         frontend.admission.max_clients = max_clients;
         let relay = self.relay;
         self.world
@@ -218,6 +225,14 @@ impl Rig {
         desk
     }
 
+    /// A client on a new host with this address.
+    pub(crate) fn remote_client(&mut self, ip: [u8; 4]) -> Client {
+        let (desk, host) = (Client::default(), self.world.host("remote", ip.into()));
+        let (shared, entry) = (Rc::clone(&desk), ([10, 0, 0, 1], ENTRY).into());
+        self.world.start(host, move |_| Box::new(LocalClient::new(entry, Rc::clone(&shared))));
+        desk
+    }
+
     /// Sends requests separated by `; `, and returns the replies received within 300 ms.
     pub(crate) fn ask(&mut self, client: &Client, lines: &str) -> String {
         client.borrow_mut().outgoing.extend(lines.split("; ").map(request));
@@ -242,7 +257,7 @@ fn pool_config(lines: &str) -> BackendConfig {
 }
 
 fn frontend(servers: BackendConfig) -> Frontend {
-    Frontend::new(vec![(ListenOn::Tcp(at(ENTRY)), true)], 9, servers)
+    Frontend::new(vec![(ListenOn::Tcp(([0; 4], ENTRY).into()), true)], 9, servers)
 }
 
 fn at(port: u16) -> SocketAddr {

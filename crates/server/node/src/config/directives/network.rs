@@ -1,8 +1,17 @@
 //! Network and client directives.
 
-use super::super::directive::{Directive, INT, MEMORY, ignored, supported};
+use super::super::directive::{Directive, FieldAccess, INT, MEMORY, ignored, supported};
 use super::super::kind::Kind;
 use super::super::validators;
+
+/// Either value replaces the default of the image and of a Sentinel, which lies between the two.
+const PROTECTED_MODE: FieldAccess = FieldAccess {
+    set: |config, value| {
+        (slot!(admission.protected_mode).set)(config, value);
+        config.admission.private_only = false;
+    },
+    ..slot!(admission.protected_mode)
+};
 
 /// Network and clients.
 pub(super) const ROWS: &[Directive] = &[
@@ -26,7 +35,7 @@ pub(super) const ROWS: &[Directive] = &[
     supported("maxmemory-clients", Kind::MemoryOrPercent, "0", slot!(clients.max_memory)),
     supported("metrics-port", Kind::Int(0, 65535), "0", slot!(process.system.metrics_port)),
     supported("port", Kind::Int(0, 65535), "6379", slot!(port)),
-    supported("protected-mode", Kind::Bool, "yes", slot!(admission.protected_mode)),
+    supported("protected-mode", Kind::Bool, "yes", PROTECTED_MODE),
     supported(
         "proto-max-bulk-len",
         Kind::Memory(1 << 20, MEMORY),

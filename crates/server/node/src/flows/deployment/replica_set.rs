@@ -137,7 +137,9 @@ impl Node {
                 .describe(ReplicaSetRoute { read_port, replica, tls, shares_scripts }, out);
         }
         let name = &self.config.deployment.name;
-        let old = self.proxy_route.set(Destination { primary, listener }, name, port, out);
+        let private_only = self.config.admission.is_private_only();
+        let destination = Destination { primary, listener, private_only };
+        let old = self.proxy_route.set(destination, name, port, out);
         if let Some((old, new)) = old.zip(self.proxy_route.primary()) {
             let text =
                 format!("{name} {} {} {} {}", old.host(), old.port(), new.host(), new.port());

@@ -8,7 +8,7 @@ use core::cmp::Ordering;
 use machine::Span;
 
 /// Every directive that a pool may have.
-pub(super) const KEYS: [&str; 20] = [
+pub(super) const KEYS: [&str; 21] = [
     "listen",
     "hash",
     "hash_tag",
@@ -29,6 +29,7 @@ pub(super) const KEYS: [&str; 20] = [
     "servers",
     "cluster",
     "filter_commands",
+    "protected_mode",
 ];
 
 /// Parses a section into a pool. Also returns whether it is a Redis pool.
@@ -123,12 +124,16 @@ impl<'a> Directives<'a> {
     }
 
     fn flag(&self, key: &str) -> Result<bool, PoolConfigError> {
+        self.flag_or(key, false)
+    }
+
+    fn flag_or(&self, key: &str, default: bool) -> Result<bool, PoolConfigError> {
         let read = self.read(key, |text| match text {
             "true" => Ok(true),
             "false" => Ok(false),
             _ => Err(format!("is not \"true\" or \"false\": {}", quoted(text))),
         });
-        Ok(read?.unwrap_or(false))
+        Ok(read?.unwrap_or(default))
     }
 
     fn number(&self, key: &str) -> Result<Option<u32>, PoolConfigError> {
@@ -167,8 +172,14 @@ impl<'a> Directives<'a> {
             return Err(self.lacks("directive \"listen\" is missing"));
         };
         let backlog = self.number("backlog")?.unwrap_or(512);
-        let (reuseport, filter_commands) = (self.flag("reuseport")?, self.flag("filter_commands")?);
-        Ok(Listen { endpoint: address, mode, backlog, reuseport, filter_commands })
+        Ok(Listen {
+            endpoint: address,
+            mode,
+            backlog,
+            reuseport: self.flag("reuseport")?,
+            filter_commands: self.flag_or("filter_commands", true)?,
+            protected_mode: self.flag_or("protected_mode", true)?,
+        })
     }
 
     fn servers(&self) -> Result<Vec<Server>, PoolConfigError> {

@@ -118,7 +118,7 @@ pub(crate) fn display_name(spec: &Command) -> String {
 /// The error for a command that `filter_commands` rejects.
 pub(crate) fn filtered_error(name: &[u8]) -> String {
     let name = String::from_utf8_lossy(&name[..name.len().min(128)]);
-    format!("ERR command '{name}' is rejected: this pool has filter_commands")
+    format!("ERR command '{name}' is rejected: the pool does not have 'filter_commands: false'")
 }
 
 /// The database that a SELECT would change to, from the `current` one.

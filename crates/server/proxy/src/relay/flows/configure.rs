@@ -101,9 +101,8 @@ impl Relay {
             self.migrations.add(front, pool, to, is_new, out);
             to
         });
-        // The pool's limit and filter hold for its clients after the switch too.
-        let max_clients = self.frontends[front].admission.max_clients;
-        self.frontends.set_limits(to, max_clients, pool.listen.filter_commands);
+        // The pool's restrictions hold for its clients after the switch too.
+        self.frontends.copy_limits(front, to);
         if let Some(cluster) = self.backends[to].cluster_mut() {
             let credentials = Login::of_pool(pool).credentials;
             cluster.set_seeds(

@@ -25,6 +25,13 @@ impl Relay {
         let word = if let [_, word] = args { word.to_ascii_lowercase() } else { Vec::new() };
         let mut encoded = Vec::new();
         match &word[..] {
+            // The importer copies one database, and only the servers know which one has the keys.
+            b"pool" if Login::of_pool(state.config()).selects_first => {
+                cx.reply_error(
+                    "ERR This pool has redis_auth, so redis_db applies only to servers without a \
+                     password. Remove redis_db if the servers have one, and otherwise redis_auth",
+                );
+            }
             b"pool" => {
                 let pool = state.config();
                 let (servers, db) = (pool.servers.len().to_string(), pool.redis_db.to_string());

@@ -198,7 +198,11 @@ impl Relay {
 
     #[cold]
     fn handshake_reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
-        if !is_handshake_error(reply) || self.links.get(id).is_some_and(Link::is_pinging) {
+        let is_expected = |link: &Link| {
+            let selects_first = self.links.login(link.login).selects_first;
+            link.is_pinging() || selects_first && reply.starts_with(b"-NOAUTH")
+        };
+        if !is_handshake_error(reply) || self.links.get(id).is_some_and(is_expected) {
             return self.links.greeted(id, out);
         }
         let is_replica = |link: &Link| {
