@@ -336,6 +336,8 @@ pub struct Modes {
     pub tls: bool,
     /// It is a Sentinel that has sent [`FOLLOWS_WITNESSES`](wire::sentinel::FOLLOWS_WITNESSES).
     pub follows_witnesses: bool,
+    /// It is a Sentinel, and this is its last heartbeat.
+    pub heartbeat: Option<wire::sentinel::Heartbeat>,
     /// It has asked for the state of the deployment, so it does not depend on this server's role.
     pub is_observer: bool,
     /// It has authenticated as the user that the servers of a deployment use for each other.

@@ -17,8 +17,33 @@ pub const STANDING_NOTICE: &str = "lossless";
 /// adopts a primary that the witnesses have elected. Every Sentinel's ACL user may send PING.
 pub const FOLLOWS_WITNESSES: &str = "follows-witnesses";
 
-/// Published in the same way by a primary that shuts down with FAILOVER, followed by the start of
-/// the ID of the Sentinel that is to replace it.
+/// The argument of the PING that a Sentinel keeps sending to the primary on that connection. From
+/// its absence, the primary learns that it may be replaced.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Heartbeat {
+    /// The number of Sentinels that monitor the primary.
+    pub voters: u8,
+    /// How many of them have to agree on a failover.
+    pub votes_needed: u8,
+}
+
+impl Heartbeat {
+    /// Parses the argument of a PING. Later releases may add words.
+    pub fn parse(text: &[u8]) -> Option<Self> {
+        let words = str::from_utf8(text.strip_prefix(b"heartbeat ")?).ok()?.split(' ');
+        let mut numbers = words.map(|word| word.parse().ok());
+        Some(Heartbeat { voters: numbers.next()??, votes_needed: numbers.next()?? })
+    }
+}
+
+impl core::fmt::Display for Heartbeat {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "heartbeat {} {}", self.voters, self.votes_needed)
+    }
+}
+
+/// Published like [`SHUTDOWN_NOTICE`] by a primary that shuts down with FAILOVER, followed by the
+/// start of the ID of the Sentinel that is to replace it.
 pub const FAILOVER_NOTICE: &str = "failover ";
 
 /// Begins the first client name that a Sentinel sets on a connection, and ends with the ID that it

@@ -21,6 +21,7 @@ mod file_owner;
 mod flows;
 mod fresh_start;
 mod hash_seed;
+mod isolation;
 mod listeners;
 mod lossless_mode;
 mod member;

@@ -9,6 +9,7 @@ use crate::data::Store;
 use crate::debug_switches::DebugSwitches;
 use crate::failover::Failover;
 use crate::file_owner::FileOwner;
+use crate::isolation::Isolation;
 use crate::listeners::Listeners;
 use crate::lossless_mode::{HeldReplies, LosslessMode};
 use crate::member::Member;
@@ -126,6 +127,7 @@ pub struct Node {
     pub(crate) replica_links: ReplicaLinks,
     pub(crate) primary_link: PrimaryLink,
     pub(crate) failover: Failover,
+    pub(crate) isolation: Isolation,
     pub(crate) recovery: Recovery,
     pub(crate) rescue: SafetyCopy,
     pub(crate) migrations: Migrations,
@@ -239,6 +241,7 @@ impl Node {
             replica_links: ReplicaLinks::default(),
             primary_link: PrimaryLink::default(),
             failover: Failover::default(),
+            isolation: Isolation::default(),
             recovery: Recovery::new(if clustered { Mode::Cluster } else { Mode::Standalone }),
             rescue: SafetyCopy::default(),
             migrations: Migrations::default(),
@@ -484,7 +487,8 @@ impl Node {
         let replica = self.role.is_replicating();
         let misconf =
             self.files.is_misconfigured(&self.config) || self.files.aof().write_error().is_some();
-        let lonely = !replica && self.replica_links.lacks_replicas(&self.config.repl);
+        let lonely = self.replica_links.lacks_replicas(&self.config.repl);
+        let lonely = !replica && (lonely || self.isolation.is_cut_off());
         let unsound = match (misconf, lonely || self.config.clients.standby) {
             (true, _) => gate::WRITE | gate::HEALTHY,
             (false, true) => gate::WRITE,
@@ -573,6 +577,7 @@ impl Node {
         self.heartbeat(now);
         self.recovery.allow_retry();
         self.maintain_group(now, out);
+        self.check_isolation(now, out);
         self.update_record(now, out);
         self.check_clients(now, out);
         self.migrations.drop_idle(now.mono, out);

@@ -55,6 +55,8 @@ pub(crate) struct ReplicationStream {
     /// The offset after the primary's last write. PINGs also advance the offset, but losing them
     /// loses no data.
     last_write_offset: u64,
+    /// The offset at which the last write begins that this process has accepted as a primary.
+    last_own_write: Option<u64>,
     /// The chunk being applied contains a write.
     changing: bool,
     /// Since when the backlog has had no reader.
@@ -132,6 +134,7 @@ impl ReplicationStream {
             pubsub_ranges: PubsubRanges::default(),
             transaction: None,
             last_write_offset: 0,
+            last_own_write: None,
             changing: false,
             unused_since: None,
             group: Group::default(),
@@ -237,6 +240,7 @@ impl ReplicationStream {
             self.on_effect();
         }
         let Some(backlog) = &mut self.backlog else { return };
+        self.last_own_write = Some(backlog.end());
         let EffectsSummary { verbatim, independent: apart, .. } = change.taken;
         let commands = change.taken.commands + u32::from(verbatim);
         let mut select = Vec::new();
@@ -409,6 +413,21 @@ impl ReplicationStream {
     /// Returns the offset after the last write received from the primary.
     pub(crate) fn last_write_offset(&self) -> u64 {
         self.last_write_offset
+    }
+
+    /// Whether this former primary may have writes that its successor lacks. The successor's
+    /// replication ID begins at `branch`, which only a Holdfast server states.
+    pub(crate) fn has_writes_after(&self, branch: Option<u64>) -> bool {
+        match branch.filter(|branch| *branch <= self.end()) {
+            Some(branch) => branch < self.last_write_offset || Some(branch) <= self.last_own_write,
+            // After a second failover, the offset says nothing about the first.
+            None => self.last_own_write.is_some(),
+        }
+    }
+
+    /// The writes so far are in the primary's data, or were expiries while loading.
+    pub(crate) fn forget_own_writes(&mut self) {
+        self.last_own_write = None;
     }
 
     /// Sends pending bytes to the replicas and trims the backlog.

@@ -123,6 +123,9 @@ pub struct FullResync {
     pub start_offset: Option<u64>,
     /// The primary has checked the replica's [`Claim`]: nothing that it lost is discarded.
     pub checked: bool,
+    /// The true offset at which the replication ID began. Unlike `start_offset`, it makes no
+    /// replica refuse the snapshot, so it is always reported, except by older versions.
+    pub branch_offset: Option<u64>,
 }
 
 /// The progress of a snapshot transfer.
@@ -692,6 +695,7 @@ impl Link {
                     holdfast,
                     start_offset: began,
                     checked,
+                    branch_offset: words.next().and_then(wire::number::parse_u64),
                 })
             }
             Some(b"+CONTINUE") => {

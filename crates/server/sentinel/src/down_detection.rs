@@ -22,6 +22,7 @@ impl Sentinel {
             }
         }
         self.send_peer_hellos(group, now, out);
+        group.send_heartbeat(now, out);
         if self.timer.is_tilted() {
             if group.failover.as_ref().is_some_and(|failover| failover.is_adopted) {
                 self.advance_failover(group, now, out);

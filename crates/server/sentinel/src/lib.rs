@@ -29,6 +29,7 @@ mod events;
 mod failover;
 mod group;
 mod group_id;
+mod heartbeat;
 mod hello;
 mod history;
 mod identity;

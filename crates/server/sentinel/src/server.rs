@@ -64,6 +64,8 @@ pub(crate) struct Server {
     pub(crate) link: Link,
     /// When the last hello was published on it; `None` forces one now.
     pub(crate) hello_published: Option<Instant>,
+    /// When it was last sent a [heartbeat](crate::heartbeat).
+    pub(crate) heartbeat_sent: Instant,
     /// Subjectively down (SDOWN).
     pub(crate) sdown: Since,
     /// Its last INFO, as text, and when that came.
@@ -94,6 +96,7 @@ impl Server {
             address,
             link: Link::new(true, now),
             hello_published: Some(now),
+            heartbeat_sent: now,
             sdown: Since::default(),
             text: String::new(),
             refreshed: None,

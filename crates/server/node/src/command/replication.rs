@@ -87,6 +87,7 @@ impl Node {
         }
         if !session.label.name.starts_with("sentinel-") {
             self.recovery.group_mut().forget_sentinels();
+            self.isolation.forget_silent_peers(cx.now.mono);
         }
         self.record_requested_promotion(FailoverCause::Replicaof, cx.now);
         self.promote("user request", cx.now, cx.out);

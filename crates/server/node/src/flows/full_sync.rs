@@ -9,7 +9,7 @@ use crate::replica::{IncomingRdb, NewDataset, SyncedReplInfo};
 use crate::replication_stream::new_id;
 use crate::snapshot::SnapshotFormat;
 use authority::discard::{Proof, Resync};
-use authority::restart::{LateReplicaAction, Loss};
+use authority::restart::{LateReplicaAction, Loss, Relation};
 use machine::{ConnId, FileError, FileOutput, Level, Now, Out, Ticket};
 use replication::{FullResync, ReplicationIds, Target};
 use store::rdb::{Format, LoadOptions, Settings};
@@ -32,7 +32,7 @@ impl Node {
         if self.is_behind(offer) && self.protects(Loss::Behind) {
             return self.keep_lost_writes(Loss::Behind, now, out);
         }
-        if !self.discard_copy(out) {
+        if self.keep_unreplicated_writes(offer, out) || !self.discard_copy(out) {
             return self.reject_full_sync(None, now, out);
         }
         let aside = match self.config.repl.diskless_load.as_str() {
@@ -69,6 +69,24 @@ impl Node {
             IncomingRdb::to_file(offer, settings, file, path, out)
         };
         self.primary_link.receive(incoming);
+    }
+
+    /// Starts saving the data of a primary that a failover has demoted, if its successor may lack
+    /// some of its writes. Returns whether the full resync has to wait for that.
+    fn keep_unreplicated_writes(&mut self, offer: FullResync, out: &mut Out) -> bool {
+        let is_needed = self.rescue.is_demoted()
+            && self.primary_link.relation(&self.config) == Relation::Repointed
+            && !self.lossless.is_enrolled()
+            && self.data.has_data()
+            && self.stream.has_writes_after(offer.branch_offset);
+        if is_needed {
+            let text = "The new primary may lack writes that this server has acknowledged. Saving \
+                        this server's data to a file before the resync";
+            out.log(Level::Warning, format_args!("{text}"));
+            self.rescue.set_demoted(false);
+            self.rescue.request(Purpose::Demoted);
+        }
+        is_needed
     }
 
     /// Deletes the dataset so that the new one does not need twice the memory, unless it is still

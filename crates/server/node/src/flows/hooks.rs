@@ -27,7 +27,7 @@ impl Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
             acl, certificates, lossless, held, witness, slot_import, slot_pause, replays,
-            changes, verification, proxy_route,
+            changes, verification, proxy_route, isolation,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _, reply_table: _, retirements: _,
             // These store no client's connection.
@@ -42,6 +42,7 @@ impl Node {
         if let Some(session) = &mut session {
             subscriptions.leave(session);
             tracking.end(session);
+            isolation.on_closed(session, why, now.mono);
         }
         if scripting.is_of(conn)
             && let Some(run) = scripting.paused_mut()
@@ -93,7 +94,7 @@ impl Node {
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
             statistics: _, certificates: _, event_log: _, held: _, slot_export: _, slot_import: _,
-            slot_claims: _, slot_pause: _, reply_table: _, retirements: _,
+            slot_claims: _, slot_pause: _, reply_table: _, retirements: _, isolation: _,
             // These have no timeout.
             run_id: _, random: _, started: _, metrics: _, turn_began: _, specs: _,
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,

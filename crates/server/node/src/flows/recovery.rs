@@ -22,6 +22,7 @@ impl Node {
             return;
         }
         self.record_start(now);
+        self.stream.forget_own_writes();
         if self.role.is_replicating() {
             if !self.recovery.starts_as_replica() {
                 // It was replaced while it was loading.
@@ -250,7 +251,7 @@ impl Node {
     pub(super) fn rescue_saved(&mut self, now: Now, out: &mut Out) {
         match self.rescue.saved(&self.config, out) {
             Some(Purpose::LateReplica) => self.primary_link.accept_loss(now.mono),
-            Some(Purpose::Overruled) => self.primary_link.retry_now(now.mono),
+            Some(Purpose::Overruled | Purpose::Demoted) => self.primary_link.retry_now(now.mono),
             _ => {}
         }
         self.tick_link(now, out);

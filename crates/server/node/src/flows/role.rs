@@ -50,6 +50,9 @@ impl Node {
             && self.lossless.is_enrolled()
             && !self.lossless.is_serving()
             && !self.failover.is_on();
+        if self.has_served_as_primary() {
+            self.rescue.set_demoted(true);
+        }
         if node_id.is_none_or(|id| id != self.lossless.upstream().name()) {
             self.follow_in_lossless(target, node_id);
         }

@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::recovery::{GroupId, parse_group_id};
 use crate::request::RequestContext;
 use machine::{ConnId, Level, Now, Out, Span};
-use replication::Link;
+use replication::{Link, ReplicaState};
 use session::Session;
 use wire::reply::Reply;
 
@@ -132,6 +132,22 @@ impl Node {
         {
             self.set_group(self.proposed_group(), out);
         }
+    }
+}
+
+/// Writes while the Sentinels may replace this primary.
+impl Node {
+    /// Checks whether this primary is [cut off](crate::isolation). Called from cron.
+    pub(crate) fn check_isolation(&mut self, now: Now, out: &mut Out) {
+        if !self.role.is_primary() || self.needs_witness_lease() {
+            return self.isolation.reset();
+        }
+        let replicas = self.replica_links.replicas().iter().map(|(_, replica)| replica);
+        let online = replicas.filter(|replica| replica.stage == ReplicaState::Online);
+        let replica_heard = online.map(|replica| replica.last_seen).max();
+        let mut isolation = std::mem::take(&mut self.isolation);
+        isolation.check(self.sentinels(), replica_heard, now.mono, out);
+        self.isolation = isolation;
     }
 }
 

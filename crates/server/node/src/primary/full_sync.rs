@@ -115,9 +115,9 @@ impl ReplicaLinks {
             if !replica.pre_psync {
                 // A Holdfast replica that sends no claim refuses the snapshot if it has writes
                 // beyond this offset, so it is told the true one only when those were lost.
-                let began = if replica.ahead { *began } else { i64::MAX as u64 };
+                let stated = if replica.ahead { *began } else { i64::MAX as u64 };
                 let word = if replica.holdfast {
-                    format!(" holdfast {began} checked")
+                    format!(" holdfast {stated} checked {began}")
                 } else {
                     String::new()
                 };

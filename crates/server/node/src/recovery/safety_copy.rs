@@ -40,12 +40,17 @@ pub(crate) enum Purpose {
     Released,
     /// A lossless shard has continued from a copy that may lack some of this one's writes.
     Overruled,
+    /// An asynchronous primary has been replaced by a replica that may lack some of its writes.
+    Demoted,
 }
 
 impl Purpose {
     /// Whether the link to the primary stays down until the save has succeeded.
     fn blocks_resync(self) -> bool {
-        matches!(self, Purpose::RepointedReplica | Purpose::LostSlots | Purpose::Overruled)
+        matches!(
+            self,
+            Purpose::RepointedReplica | Purpose::LostSlots | Purpose::Overruled | Purpose::Demoted
+        )
     }
 }
 
@@ -55,6 +60,8 @@ pub(crate) struct SafetyCopy {
     wanted: Option<Purpose>,
     /// The node was promoted while it refused to resync.
     holds_lost_writes: bool,
+    /// The node was a primary, and has neither resynced nor saved its data since.
+    is_demoted: bool,
     /// The running snapshot is this one, and gets this name.
     running: Option<String>,
     /// The last save has failed, and no other starts before this time.
@@ -104,6 +111,15 @@ impl SafetyCopy {
         }
     }
 
+    /// Records whether the dataset is that of a former primary, and has not been saved.
+    pub(crate) fn set_demoted(&mut self, is_demoted: bool) {
+        self.is_demoted = is_demoted;
+    }
+
+    pub(crate) fn is_demoted(&self) -> bool {
+        self.is_demoted
+    }
+
     /// Whether the dataset must not be replaced yet.
     #[inline]
     pub(crate) fn is_pending(&self) -> bool {
@@ -129,7 +145,9 @@ impl SafetyCopy {
     pub(crate) fn start(&mut self, data: DataVersion, config: &Config, now: Now) -> Option<String> {
         let purpose = self.wanted?;
         let is_retry = self.retry_at.is_some() && purpose.blocks_resync();
-        if is_retry && config.replica.accept_empty_primary {
+        // A server without persistence may have no disk that it can write to.
+        let is_optional = purpose == Purpose::Demoted && !config.is_persistent();
+        if is_retry && (is_optional || config.replica.accept_empty_primary) {
             (self.wanted, self.retry_at) = (None, None);
             return None;
         } else if is_retry && self.retry_at > Some(now.mono) {
@@ -137,7 +155,9 @@ impl SafetyCopy {
         }
         self.kept = matches!(purpose, Purpose::Released | Purpose::Overruled).then_some(data);
         let path = match purpose {
-            Purpose::LostSlots | Purpose::Released | Purpose::Overruled => kept(config, now),
+            Purpose::LostSlots | Purpose::Released | Purpose::Overruled | Purpose::Demoted => {
+                kept(config, now)
+            }
             Purpose::OperatorAof => name(config, format_args!("kept-aof-{}", now.wall.millis())),
             // The older files move up only when this one is complete.
             _ => discarded(config, 0),
@@ -161,7 +181,7 @@ impl SafetyCopy {
         let (path, purpose) = (self.running.take()?, self.wanted.take()?);
         self.retry_at = None;
         let what = match purpose {
-            Purpose::LostSlots | Purpose::Released | Purpose::Overruled => {
+            Purpose::LostSlots | Purpose::Released | Purpose::Overruled | Purpose::Demoted => {
                 log_kept("this server's data, which no other server may have,", &path, out);
                 return Some(purpose);
             }
@@ -195,7 +215,8 @@ impl SafetyCopy {
             Purpose::LateReplica
             | Purpose::RepointedReplica
             | Purpose::LostSlots
-            | Purpose::Overruled => {
+            | Purpose::Overruled
+            | Purpose::Demoted => {
                 "Retrying; CONFIG SET replica-accept-empty-primary yes resyncs without a copy"
             }
             Purpose::Released => {

@@ -68,7 +68,7 @@ pub(crate) struct GateReasons {
     pub(crate) aof_failed: bool,
     /// The last save failed.
     pub(crate) misconf: bool,
-    /// Fewer than `min-replicas-to-write` good replicas are connected.
+    /// Fewer than `min-replicas-to-write` good replicas are connected, or the primary is cut off.
     pub(crate) too_few_replicas: bool,
     /// This node is a read-only replica.
     pub(crate) readonly: bool,
@@ -136,7 +136,8 @@ impl Node {
             aof_failed: self.files.aof().write_error().is_some(),
             misconf: self.files.is_misconfigured(&self.config),
             too_few_replicas: self.role.is_primary()
-                && self.replica_links.lacks_replicas(&self.config.repl),
+                && (self.replica_links.lacks_replicas(&self.config.repl)
+                    || self.isolation.is_cut_off()),
             standby: self.config.clients.standby,
             diverged: self.stream.has_diverged(),
             readonly: self.role.is_replicating()

@@ -9,6 +9,8 @@ mod faults;
 #[cfg(test)]
 mod fixtures;
 mod invariants;
+#[cfg(test)]
+mod isolation_tests;
 mod lossless;
 mod operations;
 mod plan;

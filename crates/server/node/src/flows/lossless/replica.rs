@@ -47,6 +47,8 @@ impl Node {
     /// The link is up: takes the record that the primary has sent in the handshake.
     pub(crate) fn on_synced(&mut self, out: &mut Out) {
         self.adopt_group(out);
+        self.stream.forget_own_writes();
+        self.rescue.set_demoted(false);
         self.reply_table.close_all(self.turn_began);
         self.lossless.upstream_mut().on_synced();
         self.reconcile();
