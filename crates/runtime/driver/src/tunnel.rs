@@ -26,6 +26,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
 use std::mem;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use stream::{SharedTunnel, Unwritten, lock};
 
 /// The most bytes that are read from a tunnel in one iteration.
@@ -33,6 +34,9 @@ const TURN_TUNNEL_INPUT: usize = 128 << 10;
 /// A tunnel ends if its peer has acknowledged nothing for this long. After a longer partition,
 /// TCP's growing delay between retransmissions would hold up all its connections for minutes.
 const SILENCE_TIMEOUT: Span = Span::secs(10);
+/// An idle tunnel sends a TCP keepalive probe this often. Otherwise an end whose clients only wait
+/// for replies would not notice that silence, nor that its peer has therefore closed the tunnel.
+const PROBE_PERIOD: Duration = Duration::from_secs(1);
 /// A tunnel without connections counts towards no other limit, but has a file descriptor.
 const MAX_CLOSING: usize = 16;
 /// An accepted logical connection reports a made-up port below this one, where Linux's ephemeral
@@ -108,6 +112,7 @@ impl<M: Machine> Executor<M> {
         let Link::Local(stream @ AnyStream::Socket(_)) = &mut conn.link else { return None };
         let (fd, tunnels) = (stream.fd().try_clone_to_owned().ok()?, &mut self.sockets.tunnels);
         sockopt::set_tcp_user_timeout(&fd, (SILENCE_TIMEOUT.0 / 1_000_000) as u32).ok()?;
+        net::tune(&fd, Some(PROBE_PERIOD));
         let (peer, key) = (net::peer(&fd).ok()?, tunnels.last_key + 1);
         stream.deregister(registry);
         let (token, interest) =
