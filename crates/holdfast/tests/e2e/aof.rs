@@ -336,17 +336,15 @@ fn a_valkey_base_file_is_loaded() {
 }
 
 #[test]
-fn aof_files_without_a_manifest_are_kept() {
+fn aof_files_without_a_manifest_are_loaded() {
     let server = start(TestDir::new(), &[]);
     write(&mut server.client(), 1);
     let dir = server.stop(Signal::KILL).1;
-    let increment = fs::read(part(&dir, "1.incr.aof")).expect("an increment");
+    let manifest = fs::read(part(&dir, "manifest")).expect("a manifest");
     fs::remove_file(part(&dir, "manifest")).expect("it was there");
     let server = start(dir, &[]);
-    assert_eq!(server.client().integer("DBSIZE"), 0);
-    let dir = server.stop(Signal::KILL).1;
-    assert!(dir.log().contains("has data but is not listed in"));
-    assert_eq!(fs::read(part(&dir, "1.incr.aof.lost")).expect("it is kept"), increment);
+    check(&mut server.client(), 1);
+    assert_eq!(fs::read(part(&server.dir, "manifest")).expect("it is rebuilt"), manifest);
 }
 
 #[test]

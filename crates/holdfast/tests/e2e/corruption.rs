@@ -252,15 +252,15 @@ fn an_invalid_manifest_can_be_recreated() {
 }
 
 #[test]
-fn aof_files_missing_from_the_manifest_are_kept() {
+fn an_incremental_file_without_a_base_or_manifest_entry_is_kept() {
     let increment = requests(["SET a 1"]);
     let dir = log_of(std::slice::from_ref(&increment));
     fs::write(part(&dir, "manifest"), "# nothing\n").expect("a manifest");
+    fs::remove_file(part(&dir, "1.base.rdb")).expect("it was there");
     let server = Server::of(Program::Holdfast, dir, &LOG);
     assert_eq!(server.client().line("DBSIZE"), ":0");
     let dir = server.into_dir();
     assert_eq!(fs::read(part(&dir, "1.incr.aof.lost")).expect("it is kept"), increment);
-    assert!(part(&dir, "1.base.rdb.lost").exists());
 }
 
 #[test]

@@ -35,12 +35,14 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        let action = self.files.aof_mut().step(ticket, result, &self.config.aof, now, out);
+        let (config, ids) = (&self.config.aof, &mut self.file_ids);
+        let action = self.files.aof_mut().step(ticket, result, config, ids, now, out);
         if self.files.aof_mut().take_manifest_touched() {
             self.recovery.file_replaced(DataFile::Aof, &self.config, out);
         }
         match action {
             AofAction::Foreign | AofAction::Wait => {}
+            AofAction::Exit => self.exit(out),
             AofAction::Load(_) if self.files.aof_mut().is_exit_deferred() => self.exit(out),
             AofAction::Load(parts) if parts.is_empty() => {
                 self.load_file(self.config.dbfilename.clone(), LoadSource::Dump, now, out);

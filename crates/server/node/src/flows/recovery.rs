@@ -167,6 +167,8 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
+        let (config, ids) = (&self.config.aof, &mut self.file_ids);
+        self.files.aof_mut().on_final_sync(ticket, result, config, ids, out);
         if !self.recovery.file_step(ticket, result, out) {
             return;
         }

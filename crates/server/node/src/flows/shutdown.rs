@@ -341,6 +341,9 @@ impl Node {
         if self.files.aof_mut().defer_exit() || self.awaits_pop_hold() {
             return;
         }
+        if self.files.aof_mut().sync_before_exit(&self.stream, out) {
+            return self.pause.hold(hold::SHUTDOWN, true);
+        }
         self.files.aof_mut().finish(&self.config.aof, &self.stream, &mut self.file_ids, out);
         out.log(Level::Warning, format_args!("Holdfast is now ready to exit, bye bye..."));
         out.act(Action::Exit { status: 0 });

@@ -13,6 +13,7 @@ mod backpressure;
 mod checksums;
 mod dir_check;
 mod discovery;
+mod fsync_marker;
 mod info;
 pub(crate) mod offset_annotation;
 mod op_sequence;
@@ -27,6 +28,7 @@ use crate::replication_stream::ReplicationStream;
 use backpressure::Pressure;
 pub(crate) use dir_check::{DirCheckResult, DirChecks};
 use discovery::{Discovered, Discovery};
+use fsync_marker::FsyncMarker;
 use machine::{
     FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, LogWait, Now, OpenMode, Out,
     Ticket,
@@ -62,6 +64,11 @@ pub(crate) struct Aof {
     fsync_always: bool,
     /// The error that keeps the AOF from being written.
     write_error: Option<String>,
+    fsync_marker: FsyncMarker,
+    /// The fsync that a shutdown or its restart record waits for.
+    final_sync: Option<Ticket>,
+    /// The files were found without a manifest, which has yet to be written.
+    is_unlisted: bool,
     rewrite: Rewrite,
     rewrites: RewriteStats,
     /// Bytes in the base file and in finished incremental files.
@@ -121,6 +128,8 @@ pub(crate) enum AofAction {
     Fail(String),
     /// A write failed, so the batches that replies wait for will never complete.
     RejectWrites,
+    /// The fsync that the exit has waited for has ended.
+    Exit,
 }
 
 impl config::Aof {
@@ -187,7 +196,7 @@ impl Aof {
 
     /// Forgets the files that were found at startup, because they have been renamed.
     pub(crate) fn forget_files(&mut self) {
-        self.manifest = Manifest::default();
+        (self.manifest, self.is_unlisted) = (Manifest::default(), false);
     }
 
     /// Prepares the AOF for appending after loading. Without an existing AOF, the first base file
@@ -240,7 +249,7 @@ impl Aof {
         let path = config.path(last);
         // Every file that the manifest lists must exist.
         ops.push(FileOp::Open { file, path, mode: OpenMode::Log });
-        ops.push(if self.manifest == found {
+        ops.push(if self.manifest == found && !self.is_unlisted {
             // Fsyncs the directory, and works on a full disk.
             let path = config.path(&config.manifest_name());
             FileOp::Rename { from: path.clone(), to: path }
@@ -268,20 +277,37 @@ impl Aof {
         ticket: Ticket,
         result: &Result<FileOutput, FileError>,
         config: &config::Aof,
+        ids: &mut FileIds,
         now: Now,
         out: &mut Out,
     ) -> AofAction {
+        if self.final_sync == Some(ticket) {
+            self.on_final_sync(ticket, result, config, ids, out);
+            return AofAction::Exit;
+        }
         if let Some(writer) = &mut self.writer {
             match writer.step(ticket, result, out) {
                 WriteOutcome::Foreign => {}
                 WriteOutcome::Done => return AofAction::Wait,
                 WriteOutcome::Failed(why) => return self.fail(why, out),
+                WriteOutcome::FsyncFailed(why) => {
+                    self.fsync_marker.set(ids.next(), config, out);
+                    return self.fail(why, out);
+                }
             }
         }
         match &mut self.stage {
             Stage::Discovering(finding) => match finding.step(ticket, result, config, out) {
                 Discovered::Foreign => AofAction::Foreign,
                 Discovered::Pending => AofAction::Wait,
+                Discovered::Listed(marker) => {
+                    self.fsync_marker = marker;
+                    AofAction::Wait
+                }
+                Discovered::Unlisted(manifest) => {
+                    self.is_unlisted = true;
+                    self.load(manifest, config)
+                }
                 Discovered::Failed(why) => AofAction::Fail(why),
                 Discovered::Damaged(why) => {
                     self.stage = Stage::Loading;
@@ -298,10 +324,10 @@ impl Aof {
                 let aim = *aim;
                 match finding.step(ticket, result, config, out) {
                     Discovered::Foreign => return AofAction::Foreign,
-                    Discovered::Pending => return AofAction::Wait,
-                    Discovered::Parts(manifest) | Discovered::Single(manifest) => {
-                        self.manifest = manifest
-                    }
+                    Discovered::Pending | Discovered::Listed(_) => return AofAction::Wait,
+                    Discovered::Parts(manifest)
+                    | Discovered::Single(manifest)
+                    | Discovered::Unlisted(manifest) => self.manifest = manifest,
                     // A damaged manifest lists nothing worth preserving.
                     Discovered::Nothing | Discovered::Damaged(_) | Discovered::Failed(_) => {}
                 }
@@ -320,7 +346,16 @@ impl Aof {
                 match step {
                     Step::Foreign => AofAction::Foreign,
                     Step::Pending => AofAction::Wait,
-                    Step::Failed(why) => self.open_failed(why, file, result, out),
+                    Step::Failed(why) => {
+                        if chain.is_at_fsync() {
+                            self.fsync_marker.set(ids.next(), config, out);
+                        }
+                        self.open_failed(why, file, result, out)
+                    }
+                    Step::Done(_) if self.fsync_marker.is_set() => {
+                        let why = "an fsync failed before this process started";
+                        self.open_failed(why.into(), file, result, out)
+                    }
                     Step::Done(size) => {
                         self.size_before = self.size_before.saturating_sub(size);
                         let writer = AofWriter::new(file, size, self.batches, now.mono);
@@ -336,6 +371,20 @@ impl Aof {
                 action
             }
             Stage::Off | Stage::Loading | Stage::LoadingSingle => AofAction::Foreign,
+        }
+    }
+
+    /// Handles a completed file operation, which may be the fsync of a shutdown.
+    pub(crate) fn on_final_sync(
+        &mut self,
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
+        config: &config::Aof,
+        ids: &mut FileIds,
+        out: &mut Out,
+    ) {
+        if self.final_sync == Some(ticket) && result.is_err() {
+            self.fsync_marker.set(ids.next(), config, out);
         }
     }
 
@@ -486,6 +535,16 @@ impl Aof {
         self.exit_deferred
     }
 
+    /// Starts an fsync that the exit has to wait for, so that its failure is not lost with the
+    /// process. Returns whether there was a need for one.
+    pub(crate) fn sync_before_exit(&mut self, stream: &ReplicationStream, out: &mut Out) -> bool {
+        let is_dirty = |writer: &&mut AofWriter| !writer.is_synced() || writer.is_behind(stream);
+        let writer = self.writer.as_mut().filter(is_dirty).filter(|_| self.final_sync.is_none());
+        let Some(writer) = writer else { return false };
+        self.final_sync = Some(writer.finish(stream, FileOwner::Aof, out));
+        true
+    }
+
     /// Writes and fsyncs everything at shutdown.
     pub(crate) fn finish(
         &mut self,
@@ -514,10 +573,9 @@ impl Aof {
     /// for the returned ticket.
     pub(crate) fn sync_all(&mut self, stream: &ReplicationStream, out: &mut Out) -> Option<Ticket> {
         let on = self.is_on();
-        self.writer
-            .as_mut()
-            .filter(|_| on)
-            .map(|writer| writer.finish(stream, FileOwner::Recovery, out))
+        let writer = self.writer.as_mut().filter(|_| on);
+        self.final_sync = writer.map(|writer| writer.finish(stream, FileOwner::Recovery, out));
+        self.final_sync
     }
 
     /// Disables the AOF and leaves its files in place.

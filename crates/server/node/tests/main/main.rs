@@ -3,6 +3,7 @@
 
 mod acl;
 mod aof;
+mod aof_startup;
 mod backpressure;
 mod blocking;
 mod busy_scripts;

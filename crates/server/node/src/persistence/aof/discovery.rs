@@ -1,5 +1,6 @@
 //! Finds the files that make up the AOF at startup.
 
+use super::fsync_marker::FsyncMarker;
 use super::op_sequence::{OpSequence, Step};
 use crate::config;
 use crate::file_owner::FileOwner;
@@ -18,9 +19,14 @@ pub(super) struct Discovery {
     stage: Stage,
     /// Only read the manifest; do not move any file.
     names_only: bool,
+    /// The base files and incremental files in the AOF directory, in the order of their numbers.
+    bases: Vec<AofFile>,
+    increments: Vec<AofFile>,
 }
 
 enum Stage {
+    /// Listing the AOF directory.
+    Listing(Ticket),
     /// Opening and reading the manifest.
     Manifest(Ticket),
     /// The manifest lists only the pre-7.0 single file: checking that it is in the AOF directory.
@@ -29,14 +35,15 @@ enum Stage {
     Single(Ticket),
     /// There is no single file either: looking for an incremental file that no manifest lists.
     Orphan(Ticket),
-    /// Renaming such orphaned files.
-    Moving(OpSequence, Manifest),
+    /// Renaming that file.
+    Moving(OpSequence),
 }
 
 impl Stage {
     /// The path of the file that is looked for.
     fn path(&self, config: &config::Aof) -> String {
         match self {
+            Stage::Listing(_) => config.dirname.clone(),
             Stage::Single(_) => config.filename.clone(),
             Stage::Inside(..) => config.path(&config.filename),
             Stage::Manifest(_) | Stage::Orphan(_) | Stage::Moving(..) => config.manifest(),
@@ -49,28 +56,35 @@ pub(super) enum Discovered {
     /// The file operation does not belong to the search.
     Foreign,
     Pending,
+    /// The directory has been listed, and the search goes on.
+    Listed(FsyncMarker),
     /// No append-only file.
     Nothing,
     /// The files of this manifest.
     Parts(Manifest),
+    /// The files that a lost manifest must have listed.
+    Unlisted(Manifest),
     /// A pre-7.0 single-file AOF outside the AOF directory, and the manifest that will list it.
     Single(Manifest),
-    /// The manifest is invalid.
+    /// The manifest is invalid, or is missing and cannot be rebuilt.
     Damaged(String),
     Failed(String),
 }
 
 impl Discovery {
     pub(super) fn new(file: FileId, config: &config::Aof, out: &mut Out) -> Self {
-        let path = config.manifest();
-        let ticket = FileOwner::Aof.submit(FileOp::Open { file, path, mode: OpenMode::Read }, out);
-        Discovery { file, stage: Stage::Manifest(ticket), names_only: false }
+        let ticket = FileOwner::Aof.submit(FileOp::List { path: config.dirname.clone() }, out);
+        Discovery::at(Stage::Listing(ticket), file, false)
     }
 
     /// Starts a search that only finds the file names in use, when the dataset is already in
     /// memory.
     pub(super) fn names(file: FileId, config: &config::Aof, out: &mut Out) -> Self {
-        Discovery { names_only: true, ..Discovery::new(file, config, out) }
+        Discovery::at(open_manifest(file, config, out), file, true)
+    }
+
+    fn at(stage: Stage, file: FileId, names_only: bool) -> Self {
+        Discovery { file, stage, names_only, bases: Vec::new(), increments: Vec::new() }
     }
 
     /// Handles a completed file operation.
@@ -83,19 +97,23 @@ impl Discovery {
     ) -> Discovered {
         let file = self.file;
         match (&mut self.stage, result) {
-            (Stage::Moving(chain, manifest), _) => match chain.step(ticket, result, out) {
+            (Stage::Moving(chain), _) => match chain.step(ticket, result, out) {
                 Step::Foreign => Discovered::Foreign,
                 Step::Pending => Discovered::Pending,
-                Step::Done(_) => Discovered::Parts(std::mem::take(manifest)),
+                Step::Done(_) => Discovered::Nothing,
                 Step::Failed(why) => Discovered::Failed(why),
             },
             (
-                Stage::Manifest(awaited)
+                Stage::Listing(awaited)
+                | Stage::Manifest(awaited)
                 | Stage::Single(awaited)
                 | Stage::Orphan(awaited)
                 | Stage::Inside(awaited, _),
                 _,
             ) if *awaited != ticket => Discovered::Foreign,
+            (Stage::Listing(_), Ok(FileOutput::Names(names))) => self.listed(names, config, out),
+            // Opening the manifest shows whether an error matters.
+            (Stage::Listing(_), _) => self.listed(&[], config, out),
             (Stage::Manifest(_), Ok(FileOutput::Opened { len })) => self.read(*len, config, out),
             (Stage::Manifest(_), Ok(FileOutput::Bytes(bytes))) => {
                 FileOwner::Aof.submit(FileOp::Close { file }, out);
@@ -138,6 +156,13 @@ impl Discovery {
         }
     }
 
+    fn listed(&mut self, names: &[String], config: &config::Aof, out: &mut Out) -> Discovered {
+        self.bases = numbered_files(names, &[".base.rdb", ".base.aof"], config);
+        self.increments = numbered_files(names, &[".incr.aof"], config);
+        self.stage = open_manifest(self.file, config, out);
+        Discovered::Listed(FsyncMarker::among(names, config))
+    }
+
     /// Reads the manifest, unless it is too long: a part of it could be valid, and lack files.
     fn read(&mut self, len: u64, config: &config::Aof, out: &mut Out) -> Discovered {
         let file = self.file;
@@ -170,18 +195,32 @@ impl Discovery {
         }
     }
 
-    /// Checks for an incremental file when no manifest lists any data.
+    /// Decides what the files in the directory are, when no manifest lists any data. A base gets
+    /// its name only when it is complete, so the server must not start without it.
     fn look_for_orphan(&mut self, config: &config::Aof, out: &mut Out) -> Discovered {
-        let (file, path) = (self.file, first_parts(config)[0].clone());
-        self.stage = Stage::Orphan(
-            FileOwner::Aof.submit(FileOp::Open { file, path, mode: OpenMode::Read }, out),
-        );
-        Discovered::Pending
+        match (&self.bases[..], &self.increments[..]) {
+            ([], []) => Discovered::Nothing,
+            ([], [.., last]) => {
+                let (path, mode) = (config.path(&last.name), OpenMode::Read);
+                let open = FileOp::Open { file: self.file, path, mode };
+                self.stage = Stage::Orphan(FileOwner::Aof.submit(open, out));
+                Discovered::Pending
+            }
+            // A crash while the first AOF is created leaves these too, so they need no operator.
+            ([base], [_]) | ([base @ AofFile { seq: 1, .. }], []) => {
+                let (path, name) = (config.manifest(), &base.name);
+                let text = format_args!("{path} is missing or empty: rebuilding it for {name}");
+                out.log(Level::Warning, text);
+                let (base, increments) = (Some(base.clone()), self.increments.clone());
+                Discovered::Unlisted(Manifest { base, increments, history: Vec::new() })
+            }
+            // The names do not show which incremental files a base already contains.
+            _ => missing_manifest(config),
+        }
     }
 
-    /// A non-empty orphaned incremental file means that the manifest was lost, or that the process
-    /// died just after the AOF was enabled. The two cannot be told apart, so the files are renamed
-    /// to `*.lost` and kept.
+    /// Handles the last incremental file of a directory that has no base. The first such file is
+    /// left by a process that died while it enabled the AOF. It is kept as `*.lost`.
     fn handle_orphan(
         &mut self,
         increment: Option<&FileOutput>,
@@ -194,32 +233,43 @@ impl Discovery {
         if !matches!(increment, Some(FileOutput::Opened { len: 1.. })) {
             return Discovered::Nothing;
         }
-        let parts = first_parts(config);
+        let [AofFile { name, seq: 1 }] = &self.increments[..] else {
+            return missing_manifest(config);
+        };
+        let (from, manifest) = (config.path(name), config.manifest());
+        let to = format!("{from}.lost");
         out.log(
             Level::Warning,
             format_args!(
-                "AOF file {} has data but is not listed in {}; renaming it to {}.lost",
-                parts[0],
-                config.manifest(),
-                parts[0]
+                "AOF file {from} has data but is not listed in {manifest}; renaming it to {to}"
             ),
         );
-        let ops = parts.map(|from| FileOp::Rename { to: format!("{from}.lost"), from });
-        self.stage = Stage::Moving(
-            OpSequence::new(FileOwner::Aof, ops, out).ignore_missing(),
-            Manifest::default(),
-        );
+        let rename = [FileOp::Rename { from, to }];
+        self.stage = Stage::Moving(OpSequence::new(FileOwner::Aof, rename, out));
         Discovered::Pending
     }
 }
 
-/// Returns the paths that a new AOF would use.
-fn first_parts(config: &config::Aof) -> [String; 3] {
-    [
-        config.path(Manifest::default().add_increment(&config.filename)),
-        config.path(Manifest::default().add_base(&config.filename, true)),
-        config.path(Manifest::default().add_base(&config.filename, false)),
-    ]
+fn open_manifest(file: FileId, config: &config::Aof, out: &mut Out) -> Stage {
+    let open = FileOp::Open { file, path: config.manifest(), mode: OpenMode::Read };
+    Stage::Manifest(FileOwner::Aof.submit(open, out))
+}
+
+/// The files of this AOF that have one of these suffixes, in the order of their numbers.
+fn numbered_files(names: &[String], suffixes: &[&str], config: &config::Aof) -> Vec<AofFile> {
+    let parse = |name: &String| {
+        let rest = name.strip_prefix(&config.filename)?.strip_prefix('.')?;
+        let seq = suffixes.iter().find_map(|suffix| rest.strip_suffix(suffix))?.parse().ok()?;
+        Some(AofFile { name: name.clone(), seq })
+    };
+    let mut files: Vec<AofFile> = names.iter().filter_map(parse).collect();
+    files.sort_by_key(|file| file.seq);
+    files
+}
+
+fn missing_manifest(config: &config::Aof) -> Discovered {
+    let flaw = ManifestError { line: None, why: "The manifest is missing, or lists no file" };
+    Discovered::Damaged(manifest_error(flaw, config))
 }
 
 /// Describes a manifest error and how to rebuild the manifest from the file names. Starting without

@@ -11,6 +11,7 @@ pub(super) struct OpSequence {
     ticket: Ticket,
     /// Describes the current operation, for the error message.
     operation: String,
+    is_at_fsync: bool,
     /// The length of the last file that was opened.
     opened: u64,
     /// "Not found" errors are ignored.
@@ -39,6 +40,7 @@ impl OpSequence {
             ops: ops.into_iter().collect(),
             ticket: Ticket(0),
             operation: String::new(),
+            is_at_fsync: false,
             opened: 0,
             lenient: false,
         };
@@ -57,8 +59,14 @@ impl OpSequence {
         self.ops.is_empty()
     }
 
+    /// Whether the current operation is an fsync.
+    pub(super) fn is_at_fsync(&self) -> bool {
+        self.is_at_fsync
+    }
+
     fn next(&mut self, out: &mut Out) -> bool {
         let Some(op) = self.ops.pop_front() else { return false };
+        self.is_at_fsync = matches!(op, FileOp::Sync { .. });
         self.operation = match &op {
             FileOp::Open { path, .. } => format!("open {path}"),
             FileOp::Replace { path, .. } => format!("write {path}"),

@@ -100,6 +100,8 @@ pub(super) enum WriteOutcome {
     Foreign,
     Done,
     Failed(String),
+    /// Unlike after a failed write, the file may now differ from its data on the disk.
+    FsyncFailed(String),
 }
 
 impl AofWriter {
@@ -454,7 +456,7 @@ impl AofWriter {
     ) -> WriteOutcome {
         if let Some(sync) = self.sync.take_if(|sync| sync.ticket == ticket) {
             if let Err(error) = result {
-                return WriteOutcome::Failed(error.to_string());
+                return WriteOutcome::FsyncFailed(error.to_string());
             }
             self.synced = self.synced.max(sync.upto);
             // An fsync that started before the file's last batch does not count.
