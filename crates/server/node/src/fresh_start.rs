@@ -1,14 +1,16 @@
-//! A damaged `lossless-PORT.conf` or nodes.conf on a server with the `deployment-*` directives.
+//! A damaged `lossless-PORT.conf` or nodes.conf on a server with the `deployment-*` directives, or
+//! the files of a member that has been found to be a clone.
 //!
-//! Without these files the server does not know its node ID or its shard, and cannot use its data.
+//! Such a server has no node ID or shard of its own, and cannot use its data.
 //! This state machine runs before the server does. It waits until the other servers serve all keys,
 //! and renames the files. The server then joins like one whose disk has been replaced.
 
 use crate::config::Config;
 use crate::persistence::SetAside;
 use crate::recovery::restart_record_name;
+use authority::mode::Supersession;
 use deployment::ServiceWatch;
-use lossless::{State, StateFile};
+use lossless::{State, StateFile, WitnessService};
 use machine::{Action, Event, Instant, Level, Machine, Now, Out, Span};
 
 /// When the log first says what the server is waiting for, and how often it repeats that.
@@ -17,7 +19,7 @@ const REPORT_PERIOD: Span = Span::secs(30);
 
 /// The state machine. It exits with [`FreshStart::DONE`] when the server may start.
 pub struct FreshStart {
-    /// The damaged file, and what is wrong with it.
+    /// The file that cannot be used, and the rest of a sentence about it.
     path: String,
     why: String,
     watch: ServiceWatch,
@@ -37,15 +39,26 @@ impl FreshStart {
         }
         let state_path = StateFile::file_name(config.main_port());
         let nodes_path = config.cluster.enabled.then_some(&config.cluster.config_file);
+        let mut paths = vec![config.dbfilename.clone(), restart_record_name(config.main_port())];
         let (path, why, id) = match read(&state_path).map(State::parse).transpose() {
-            Err(why) => (state_path.clone(), why, None),
+            Err(why) => (state_path.clone(), format!("is damaged: {why}"), None),
+            Ok(Some(State {
+                membership: Some(member),
+                supersession: Some(Supersession::Duplicate),
+                ..
+            })) => {
+                // Its ID as a witness is that of the original too.
+                paths.push(WitnessService::file_name(config.main_port()));
+                let why = "is a copy of another server's file".into();
+                (state_path.clone(), why, Some(member.deployment))
+            }
             Ok(state) => {
                 let id = state.and_then(|state| state.membership).map(|member| member.deployment);
                 let path = nodes_path?;
-                (path.clone(), find_damage(&read(path)?, id.is_some(), config)?, id)
+                let why = find_damage(&read(path)?, id.is_some(), config)?;
+                (path.clone(), format!("is damaged: {why}"), id)
             }
         };
-        let mut paths = vec![config.dbfilename.clone(), restart_record_name(config.main_port())];
         paths.extend(nodes_path.cloned());
         paths.push(state_path);
         // The damaged file is renamed last, so that the next start completes an interrupted run.
@@ -76,7 +89,7 @@ impl Machine for FreshStart {
                 let next = "Waiting until the other servers serve all keys. This server then \
                             renames its files and resyncs. If no other copy is left, see 'Damaged \
                             files' on the manual's page on outages";
-                out.log(Level::Warning, format_args!("'{path}' is damaged: {why}. {next}"));
+                out.log(Level::Warning, format_args!("'{path}' {why}. {next}"));
             }
             Event::Signal(_) => return out.act(Action::Exit { status: 0 }),
             Event::FileDone { result, .. } => match self.files.on_file_done(result, out) {

@@ -1,7 +1,7 @@
 //! Copied directories, restored snapshots, and other changes to what a server is known as.
 
 use super::mistakes::kept_files;
-use super::{Deployment, expect, query};
+use super::{Deployment, TWO_SHARDS, expect, query};
 use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
@@ -48,6 +48,27 @@ fn a_clone_of_the_primary_stops_and_does_not_succeed_it() {
     set.servers[primary].process.kill();
     expect(set.proxy(primary + 1), "GET a", "new");
     assert!(query(clone.port, "GET a").is_err());
+}
+
+#[test]
+fn a_replacement_that_is_cloned_from_the_primary_joins_as_a_new_server() {
+    for (count, shape) in [(3, ""), (4, TWO_SHARDS)] {
+        let mut set = Deployment::start(count, &format!("{DURABLE}\n{shape}"));
+        expect(set.proxy(0), "MSET a old b old", "OK");
+        let (primary, lost) = (set.with_role("primary")[0], set.with_role("replica")[0]);
+        let files = snapshot(&set.servers[primary]);
+        expect(set.proxy(0), "MSET a new b new", "OK");
+        set.servers[lost].process.kill();
+        restore(&set.servers[lost], &files);
+
+        set.servers[lost].respawn().expect("it starts");
+        assert_eq!(set.servers[lost].process.wait().code(), Some(1));
+        set.servers[lost].restart();
+        set.settle();
+        expect(set.servers[lost].port, "INFO deployment", "deployment_role:replica");
+        set.servers[primary].process.kill();
+        expect(set.proxy(lost), "MGET a b", "new new");
+    }
 }
 
 #[test]

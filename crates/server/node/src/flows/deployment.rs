@@ -14,7 +14,7 @@ use cluster::message::ToCluster;
 use cluster::{NodeId, NodeView};
 use deployment::{ClusterNode, Manager, Report, Situation};
 use lossless::{Address, DeploymentId, Membership};
-use machine::{Event, Instant, Level, Now, Out};
+use machine::{Action, Event, Instant, Level, Now, Out};
 use session::event_log::Entry;
 
 /// Membership.
@@ -200,6 +200,20 @@ impl Node {
             self.supersede(Supersession::Recovery, out);
         }
     }
+
+    /// Ends a clone that `deployment-peers` leads to, such as a replacement host that was made from
+    /// another server's volume. Its next process makes a [fresh start](crate::FreshStart).
+    fn restart_declared_clone(&self, own: &Report, out: &mut Out) {
+        let saved = self.lossless.saved_state().and_then(|state| state.supersession);
+        let is_declared = || self.manager.all_reports().any(|(_, peer)| peer.run == own.run);
+        if self.is_member() && saved == Some(Supersession::Duplicate) && is_declared() {
+            let text = "Exiting, because this copy of another server is in deployment-peers. At \
+                        its next start, it renames its files and joins as a new server";
+            out.log(Level::Warning, format_args!("{text}"));
+            // A supervisor restarts only a process that has failed.
+            out.act(Action::Exit { status: 1 });
+        }
+    }
 }
 
 /// The manager.
@@ -289,6 +303,7 @@ impl Node {
         self.save_trust_code(now, out);
         self.update_placement(&own);
         self.check_generation(&own, now, out);
+        self.restart_declared_clone(&own, out);
         if self.clustering.is_some() {
             self.exempt_older_peers(&own, out);
             self.send_bus_access(out);
