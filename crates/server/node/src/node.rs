@@ -9,6 +9,7 @@ use crate::data::Store;
 use crate::debug_switches::DebugSwitches;
 use crate::failover::Failover;
 use crate::file_owner::FileOwner;
+use crate::isolation::Isolation;
 use crate::listeners::Listeners;
 use crate::lossless_mode::{HeldReplies, LosslessMode};
 use crate::member::Member;
@@ -128,6 +129,7 @@ pub struct Node {
     pub(crate) replica_links: ReplicaLinks,
     pub(crate) primary_link: PrimaryLink,
     pub(crate) failover: Failover,
+    pub(crate) isolation: Isolation,
     pub(crate) recovery: Recovery,
     pub(crate) rescue: SafetyCopy,
     pub(crate) migrations: Migrations,
@@ -242,6 +244,7 @@ impl Node {
             replica_links: ReplicaLinks::default(),
             primary_link: PrimaryLink::default(),
             failover: Failover::default(),
+            isolation: Isolation::default(),
             recovery: Recovery::new(if clustered { Mode::Cluster } else { Mode::Standalone }),
             rescue: SafetyCopy::default(),
             migrations: Migrations::default(),
@@ -488,7 +491,8 @@ impl Node {
         let misconf =
             self.files.is_misconfigured(&self.config) || self.files.aof().write_error().is_some();
         self.replica_links.set_needed(self.replicas_to_admit_writes());
-        let lonely = !replica && self.replica_links.lacks_replicas();
+        let lonely =
+            !replica && (self.replica_links.lacks_replicas() || self.isolation.is_cut_off());
         let unsound = match (misconf, lonely || self.config.clients.standby) {
             (true, _) => gate::WRITE | gate::HEALTHY,
             (false, true) => gate::WRITE,
@@ -577,10 +581,12 @@ impl Node {
         self.heartbeat(now);
         self.recovery.allow_retry();
         self.maintain_group(now, out);
+        self.check_isolation(now, out);
         self.update_record(now, out);
         self.check_clients(now, out);
         self.migrations.drop_idle(now.mono, out);
         self.refresh_certificates(now, out);
+        self.send_bus_access(out);
         let Traffic { repl_input, repl_output, .. } = self.statistics.traffic;
         let (input, output) = (self.metrics.net_input, self.metrics.net_output);
         let (turns, busy_us) = (self.metrics.turns.count, self.metrics.turns.total.as_micros());

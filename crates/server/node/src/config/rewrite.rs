@@ -36,7 +36,13 @@ pub fn rewrite(config: &Config, text: &[u8], extent: Extent) -> Vec<u8> {
         }
     }
     for row in rows().filter(|row| !written.contains(&row.name)) {
-        if extent == Extent::Set && is_implied(config, row) {
+        let is_omitted = if row.name == "protected-mode" && config.process.source.is_unprotected {
+            // Neither value stands for this default.
+            config.admission.private_only
+        } else {
+            extent == Extent::Set && is_implied(config, row)
+        };
+        if is_omitted {
             continue;
         }
         if !signed {
@@ -56,9 +62,6 @@ pub fn rewrite(config: &Config, text: &[u8], extent: Extent) -> Vec<u8> {
 
 /// Whether a directive needs no line, because the server would have its value without one.
 fn is_implied(config: &Config, directive: &Directive) -> bool {
-    if directive.name == "protected-mode" && config.process.source.is_unprotected {
-        return config.to_write(directive) == b"no";
-    }
     // A stated value must stay when the default changes, as it does on a larger host.
     !config.overrides_deployment_default(directive.name)
         && config.to_write(directive) == config.default_value(directive)
@@ -130,9 +133,13 @@ mod tests {
     #[test]
     fn protected_mode_is_written_if_it_is_not_the_default_of_this_process() {
         let mut config = super::super::read_unprotected(b"", &mut |_| Ok(Vec::new())).unwrap();
-        config.apply("protected-mode", &["yes"]).unwrap();
-        let text = String::from_utf8(rewrite(&config, b"", Extent::Set)).unwrap();
-        assert!(text.contains("protected-mode yes"), "{text}");
+        let text = String::from_utf8(rewrite(&config, b"", Extent::All)).unwrap();
+        assert!(!text.contains("\nprotected-mode"), "{text}");
+        for value in ["no", "yes"] {
+            config.apply("protected-mode", &[value]).unwrap();
+            let text = String::from_utf8(rewrite(&config, b"", Extent::Set)).unwrap();
+            assert!(text.contains(&format!("protected-mode {value}")), "{text}");
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 
 mod acl;
 mod aof;
+mod aof_startup;
 mod backpressure;
 mod blocking;
 mod busy_scripts;
@@ -17,6 +18,7 @@ mod full_sync;
 mod functions;
 mod lossless;
 mod migrate;
+mod private_addresses;
 mod pubsub_and_tracking;
 mod random_faults;
 mod recovery;
