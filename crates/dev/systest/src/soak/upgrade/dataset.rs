@@ -12,7 +12,7 @@ use wire::value::Value;
 /// The number of hash tags. Each has one key of every type.
 const TAGS: u32 = 400;
 /// The prefix of the keys of `holdfast check`.
-const COUNTER: &str = "key_";
+const COUNTER: &str = "holdfast:check:";
 const LIBRARY: &str = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
 
 /// Writes the data, so that half of it is in the base file of every AOF and half in commands.
