@@ -51,7 +51,7 @@ fn a_clone_of_the_primary_stops_and_does_not_succeed_it() {
 #[test]
 fn a_replacement_that_is_cloned_from_the_primary_joins_as_a_new_server() {
     for (count, shape) in [(3, ""), (4, TWO_SHARDS)] {
-        let mut set = Deployment::start(count, &format!("{DURABLE}\n{shape}"));
+        let mut set = Deployment::start(count, shape);
         expect(set.proxy(0), "MSET a old b old", "OK");
         let (primary, lost) = (set.with_role("primary")[0], set.with_role("replica")[0]);
         let files = snapshot(&set.servers[primary]);
