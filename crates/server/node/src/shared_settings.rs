@@ -315,6 +315,10 @@ impl SharedSettings {
     /// What to write to the files: the configuration without the values that come from the
     /// deployment. Dropping a setting can then restore the server's own value.
     pub(crate) fn for_files(&self, mut config: Config) -> Config {
+        // A server that has left its deployment does not read the settings at its next start.
+        if !config.is_declared() {
+            return config;
+        }
         for (key, entry) in self.settings.entries() {
             if self.applied.contains_key(key) && value_of(&config, key) == entry.value {
                 // The files' value was valid, unless the directive is unknown and never changed.

@@ -103,9 +103,9 @@ pub(super) fn check(
             if let Some(login) = locked_out(logins, &old.acl, &new.acl, needed) {
                 let user = deployment::escape(&login.user);
                 return Err(format!(
-                    "{name} authenticates as '{user}' {when}, and would be locked out. Keep \
-                     that user's password and permissions, or first give every server other \
-                     credentials by masteruser and masterauth, in its file too"
+                    "{name} authenticates as '{user}' {when}, and would be locked out. To \
+                     change that user's password, first add the new one with ACL SETUSER, and set \
+                     it as masterauth on every server, in its file too. Keep the permissions"
                 ));
             }
         }

@@ -72,8 +72,12 @@ fn a_member_takes_a_change_whatever_its_file_has_and_a_new_server_compares_first
 }
 
 #[test]
-fn a_rewrite_keeps_the_values_of_the_files() {
-    let (shared, config) = start(FIXTURE, "1000");
+fn a_rewrite_keeps_the_values_of_the_files_until_the_server_leaves_its_deployment() {
+    let (shared, mut config) = start(FIXTURE, "1000");
+    let after_leaving = shared.for_files(config.clone());
+    assert_eq!(after_leaving.memory.limit, 2000);
+    assert!(after_leaving.admission.acl.user(b"old").is_none());
+    config.apply("deployment-name", &["shop"]).unwrap();
     let written = shared.for_files(config);
     assert_eq!(written.memory.limit, 1000);
     assert!(written.admission.acl.user(b"app").is_none());
