@@ -160,7 +160,11 @@ impl Hosts {
 
     fn append(&mut self, host: &str, name: &str, text: &str) {
         let path = self.directory(host).join(name);
-        let before = fs::read_to_string(&path).unwrap_or_default();
+        let mut before = fs::read_to_string(&path).unwrap_or_default();
+        // A deployment's file relies on the default port, which has to be replaced too.
+        if text.contains("deployment-peers") {
+            before += &self.localize(host, "port 6379\n");
+        }
         fs::write(path, before + &self.localize(host, text) + "\n").expect("a file");
     }
 

@@ -252,13 +252,14 @@ fn an_outdated_aof_is_not_loaded_when_it_is_enabled_again() {
 fn a_renamed_aof_directory_stops_the_automatic_takeover() {
     let persistence = "appendfsync everysec\nsave \"\"\nappenddirname typo";
     let renamed = Declaration { persistence, ..BASE };
-    let mut site = Site::populated(BASE);
-    for old in [BASE, renamed] {
+    let original = Declaration { persistence: "appendfsync everysec\nsave \"\"", ..BASE };
+    let mut site = Site::populated(original);
+    for old in [original, renamed] {
         assert!(site.apply(old, renamed, Restart::Full));
         expect(site.first, "INFO deployment", "has not found its data files");
     }
-    assert!(site.apply(renamed, BASE, Restart::Full));
-    site.verify(BASE);
+    assert!(site.apply(renamed, original, Restart::Full));
+    site.verify(original);
 }
 
 #[test]

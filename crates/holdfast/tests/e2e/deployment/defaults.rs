@@ -129,7 +129,8 @@ fn the_last_server_can_leave_a_paused_deployment_after_its_peers() {
 fn a_server_does_not_start_empty_in_another_working_directory() {
     let mut set = Deployment::start(3, "");
     set.stop(&[0]);
-    let (file, elsewhere) = (set.servers[0].config_file(), TestDir::new());
+    let (file, elsewhere) = (set.servers[0].dir.path("relative.conf"), TestDir::new());
+    std::fs::write(&file, &set.directives).unwrap();
     let mut command = holdfast_command(&["server"]);
     command.arg(file).args(["--port", &set.first.to_string(), "--dir", "data"]);
     command.current_dir(elsewhere.path(""));

@@ -178,12 +178,20 @@ fn pubsub_keeps_working_on_a_primary_that_cannot_commit() {
     proxied.send(&requests(["holdfast:notice frame-messages", "SUBSCRIBE first"]));
     direct.line("SUBSCRIBE news");
     expect(port, "PUBSUB NUMSUB first", ":1");
+    // A primary without a majority refuses the commands of new connections.
+    let open_probe = |_| {
+        testkit::retry("a connection", testkit::TIMEOUT, || {
+            let mut probe = Connection::with_timeout(Duration::from_millis(500), port)?;
+            probe.ask(&format!("AUTH {PASSWORD}"))?;
+            Ok(probe)
+        })
+    };
+    let mut probes = Vec::from_iter((0..120).map(open_probe));
     set.signal(&others, Signal::STOP);
     waiting.send(&requests(["PUBLISH other 0"]));
     // Its reply waits, like that of a write. Later messages do not.
     wait_until("a message is accepted", || {
-        let mut probe = Connection::with_timeout(Duration::from_millis(500), port).unwrap();
-        probe.pipeline(&[&format!("AUTH {PASSWORD}"), "PUBLISH other 1"]).is_ok()
+        probes.pop().expect("another probe").ask("PUBLISH other 1").is_ok()
     });
     assert_eq!(publisher.line("PUBLISH news 1"), ":1");
     assert_eq!(direct.replies(1), ["[message news 1]"]);

@@ -193,7 +193,13 @@ fn an_election_without_a_comparison_is_marked_in_the_record() {
         if is_replica_running {
             shard.start(1, 10);
         }
-        shard.run(if is_replica_running { 2000 } else { 61_000 });
+        if !is_replica_running {
+            shard.run(300_000);
+            assert!(!shard.is_elected(primary), "no timer ends the wait");
+            let takeover = Motive::Takeover { is_forced: false };
+            shard.servers[primary].protocol.stand(takeover, shard.now);
+        }
+        shard.run(2000);
         assert!(shard.is_elected(primary));
         let record = shard.servers[primary].protocol.record().unwrap();
         assert_eq!(record.may_lack_writes_of(data_term, 11), !is_replica_running);

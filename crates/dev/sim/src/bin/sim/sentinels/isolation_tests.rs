@@ -78,9 +78,13 @@ fn writes_continue_unless_the_silent_peers_could_replace_the_primary() {
         (&[], &[1, 2, 3, 4, 5]),
     ] {
         let mut site = three_hosts(1);
-        stopped.iter().for_each(|program| site.kill(*program));
+        for program in stopped {
+            site.kill(*program);
+        }
         site.run(Span::secs(1)).unwrap();
-        silent.iter().for_each(|program| site.pause(*program));
+        for program in silent {
+            site.pause(*program);
+        }
         site.run(SETTLING).unwrap();
         assert!(!has_logged(&site, "Rejecting writes"), "{silent:?}, {stopped:?}");
         assert_eq!(write(&mut site), "OK");
