@@ -43,6 +43,8 @@ fn names_and_defaults_are_those_of_redis() {
     });
     // Valkey has this directive too, with another default.
     assert!(ours.remove("rdb-version-check").is_some());
+    // The reference lists it with the directives that accept only their default.
+    assert_eq!(ours.remove("deployment-protected-mode").as_deref(), Some("yes"));
     assert_eq!(ours.keys().map(String::as_str).collect::<BTreeSet<_>>(), documented_as_own());
 }
 
