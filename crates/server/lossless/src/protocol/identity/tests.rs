@@ -190,17 +190,18 @@ fn an_election_without_a_comparison_is_marked_in_the_record() {
     for is_replica_running in [true, false] {
         let mut shard = Shard::without(None);
         let primary = shard.start(0, 10);
-        if is_replica_running {
+        let motive = if is_replica_running {
             shard.start(1, 10);
-        }
-        if !is_replica_running {
+            Motive::Vacancy
+        } else {
             shard.run(300_000);
             assert!(!shard.is_elected(primary), "no timer ends the wait");
             let takeover = Motive::Takeover { is_forced: false };
             shard.servers[primary].protocol.stand(takeover, shard.now);
-        }
+            takeover
+        };
         shard.run(2000);
-        assert!(shard.is_elected(primary));
+        assert!(shard.has_event(primary, &Event::Elected(motive)));
         let record = shard.servers[primary].protocol.record().unwrap();
         assert_eq!(record.may_lack_writes_of(data_term, 11), !is_replica_running);
         assert!(!record.may_lack_writes_of(data_term, 10));
