@@ -7,8 +7,8 @@ use testkit::{Program, ServerOptions};
 fn a_test_cluster_that_meets_a_deployment_takes_no_slots() {
     let cluster = Deployment::start(4, TWO_SHARDS);
     expect(cluster.proxy(0), "SET a 1", "OK");
-    let stranger = ServerOptions::new(Program::Holdfast).config("cluster-enabled yes").start();
-    let mut client = stranger.client();
+    let unknown_node = ServerOptions::new(Program::Holdfast).config("cluster-enabled yes").start();
+    let mut client = unknown_node.client();
     client.ok("CLUSTER SET-CONFIG-EPOCH 100");
     client.ok("CLUSTER ADDSLOTSRANGE 0 16383");
     let id = client.line("CLUSTER MYID");

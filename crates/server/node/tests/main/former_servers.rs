@@ -196,7 +196,9 @@ fn replaced_servers_refuse_a_password_that_was_changed_only_in_the_files() {
     let mut d = replaced(ALL_COPIES);
     FILE_PASSWORD.set("new");
     kill(&mut d, &MEMBERS[2]);
-    MEMBERS[2].into_iter().for_each(|server| d.start_again(server));
+    for server in MEMBERS[2] {
+        d.start_again(server);
+    }
     start(&mut d, FORMER);
     assert_refused(&mut d);
 }
