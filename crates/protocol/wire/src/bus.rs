@@ -278,6 +278,8 @@ pub type Nonce = [u8; 16];
 pub type Digest = [u8; 32];
 /// The most proofs in an [`Authentication::Response`].
 pub const MAX_PROOFS: usize = 8;
+/// The most bytes in one of them. That suffices for the longest password that AUTH accepts.
+pub const MAX_PROOF_LEN: usize = 17 << 10;
 
 /// The packets by which both ends of a link prove that they know a password, in order.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -289,7 +291,7 @@ pub enum Authentication {
         /// The challenge for the receiver.
         nonce: Nonce,
         /// One proof for each password that the receiver may accept.
-        proofs: Vec<Digest>,
+        proofs: Vec<Vec<u8>>,
     },
     /// The proof of the node that has accepted the link.
     Confirmation(Digest),

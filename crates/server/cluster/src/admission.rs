@@ -2,6 +2,9 @@
 //!
 //! Both ends of a link prove that they know a password with which the servers log in to each
 //! other's client ports. The bus thus has no secret of its own to distribute, save or rotate.
+//!
+//! The receiver may have only the hash of the password, and a backup has that hash too. So, as in
+//! SCRAM, the proof is the password itself, masked so that only a holder of the hash can check it.
 
 use crate::NodeId;
 use alloc::collections::BTreeSet;
@@ -9,11 +12,13 @@ use alloc::vec::Vec;
 use core::fmt;
 use machine::{Instant, Span};
 use sha2::{Digest as _, Sha256};
-use wire::bus::{Authentication, Digest, MAX_PROOFS, Nonce, Packet};
+use wire::bus::{Authentication, Digest, MAX_PROOF_LEN, MAX_PROOFS, Nonce, Packet};
 
 /// The most packets, and bytes, that a link may deliver before its handshake has ended.
 const MAX_HELD_PACKETS: usize = 64;
 const MAX_HELD_BYTES: usize = 512 << 10;
+/// A password is padded to a multiple of this, which hides its length.
+const PADDING: usize = 128;
 /// A refused peer reconnects ten times a second. These limit what follows from that.
 const LOG_PERIOD: Span = Span::secs(60);
 const SURVEY_PERIOD: Span = Span::secs(1);
@@ -22,8 +27,8 @@ const SURVEY_PERIOD: Span = Span::secs(1);
 /// which is all that an ACL user stores.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct BusAccess {
-    /// The keys with which this node authenticates the links that it opens.
-    pub own_keys: Vec<Digest>,
+    /// The passwords with which this node authenticates the links that it opens.
+    pub own_passwords: Vec<Vec<u8>>,
     /// The keys that it accepts from the nodes that connect to it.
     pub accepted_keys: Vec<Digest>,
     /// It has not joined its deployment, so it still belongs to the manual cluster that it knows.
@@ -89,10 +94,47 @@ enum Prover {
     Acceptor,
 }
 
-/// All parts have a fixed length, so a plain hash cannot be extended.
-fn proof(key: &Digest, prover: Prover, challenge: &Nonce, response: &Nonce) -> Digest {
-    let hash = Sha256::new().chain_update(b"holdfast cluster bus").chain_update([prover as u8]);
-    hash.chain_update(challenge).chain_update(response).chain_update(key).finalize().into()
+/// What both ends of one handshake can compute from a key.
+struct Exchange<'n> {
+    challenge: &'n Nonce,
+    response: &'n Nonce,
+}
+
+impl Exchange<'_> {
+    /// All parts have a fixed length, so a plain hash cannot be extended.
+    fn hash(&self, key: &Digest, prover: Prover, block: u64) -> Digest {
+        let hash = Sha256::new().chain_update(b"holdfast cluster bus").chain_update([prover as u8]);
+        let hash = hash.chain_update(self.challenge).chain_update(self.response);
+        hash.chain_update(block.to_be_bytes()).chain_update(key).finalize().into()
+    }
+
+    /// Masks bytes, or removes the mask.
+    fn mask(&self, key: &Digest, bytes: &[u8]) -> Vec<u8> {
+        let mask = (0..).flat_map(|block| self.hash(key, Prover::Opener, block));
+        bytes.iter().zip(mask).map(|(byte, mask)| byte ^ mask).collect()
+    }
+
+    /// The opener's proof. A byte 1 marks the end of the password before the padding.
+    fn prove(&self, password: &[u8]) -> Vec<u8> {
+        let mut padded = [password, &[1]].concat();
+        padded.resize(padded.len().next_multiple_of(PADDING), 0);
+        self.mask(&key_of(password), &padded)
+    }
+
+    fn is_proof(&self, key: &Digest, proof: &[u8]) -> bool {
+        let padded = self.mask(key, proof);
+        let end = padded.iter().rposition(|byte| *byte != 0);
+        end.is_some_and(|end| padded[end] == 1 && key_of(&padded[..end]) == *key)
+    }
+
+    /// The acceptor's proof.
+    fn confirmation(&self, key: &Digest) -> Digest {
+        self.hash(key, Prover::Acceptor, 0)
+    }
+}
+
+fn key_of(password: &[u8]) -> Digest {
+    Sha256::digest(password).into()
 }
 
 impl Admission {
@@ -154,19 +196,21 @@ impl Admission {
             // Only the opener proves first. Otherwise anyone could connect, collect a proof, and
             // test passwords against it.
             (_, Authentication::Challenge(challenge)) if is_opener => {
-                let keys = access.own_keys.iter().take(MAX_PROOFS);
-                let prove = |prover| {
-                    keys.clone().map(|key| proof(key, prover, challenge, &nonce)).collect()
-                };
-                *handshake = Handshake::Responded(prove(Prover::Acceptor));
-                Ok(Some(Authentication::Response { nonce, proofs: prove(Prover::Opener) }))
+                let exchange = Exchange { challenge, response: &nonce };
+                let passwords = access.own_passwords.iter().take(MAX_PROOFS);
+                let expected = passwords.clone().map(|own| exchange.confirmation(&key_of(own)));
+                *handshake = Handshake::Responded(expected.collect());
+                let proofs = passwords.map(|password| exchange.prove(password));
+                let proofs = proofs.filter(|proof| proof.len() <= MAX_PROOF_LEN).collect();
+                Ok(Some(Authentication::Response { nonce, proofs }))
             }
             (Handshake::Challenged(challenge), Authentication::Response { nonce, proofs }) => {
+                let exchange = Exchange { challenge: &challenge, response: nonce };
                 let is_proven =
-                    |key: &&Digest| proofs.contains(&proof(key, Prover::Opener, &challenge, nonce));
+                    |key: &&Digest| proofs.iter().any(|proof| exchange.is_proof(key, proof));
                 let key = access.accepted_keys.iter().find(is_proven).ok_or(Unproven)?;
                 *handshake = Handshake::Complete;
-                let own = proof(key, Prover::Acceptor, &challenge, nonce);
+                let own = exchange.confirmation(key);
                 Ok(Some(Authentication::Confirmation(own)))
             }
             (Handshake::Responded(expected), Authentication::Confirmation(proof))
@@ -212,9 +256,9 @@ mod tests {
     use super::*;
 
     fn node(own: &[u8], accepted: &[u8]) -> Admission {
-        let keys = |bytes: &[u8]| bytes.iter().map(|byte| [*byte; 32]).collect();
-        let (own_keys, accepted_keys) = (keys(own), keys(accepted));
-        let access = BusAccess { own_keys, accepted_keys, awaits_adoption: false };
+        let own_passwords = own.iter().map(|byte| [*byte; 200].to_vec()).collect();
+        let accepted_keys = accepted.iter().map(|byte| key_of(&[*byte; 200])).collect();
+        let access = BusAccess { own_passwords, accepted_keys, awaits_adoption: false };
         Admission { access: Some(access), ..Admission::default() }
     }
 
@@ -242,8 +286,26 @@ mod tests {
         let ([_, mut later], _) = begin(&mut opener, &mut acceptor);
         assert_eq!(acceptor.advance(&mut later, &response, false, 2), Err(Unproven));
         let Authentication::Response { proofs, .. } = response else { panic!("{response:?}") };
-        let echo = Authentication::Confirmation(proofs[0]);
+        let echo = Authentication::Confirmation(*proofs[0].first_chunk().unwrap());
         assert_eq!(opener.advance(&mut opened, &echo, true, 1), Err(Unproven));
+    }
+
+    #[test]
+    fn the_hash_of_a_password_proves_nothing() {
+        let (key, mut acceptor) = (key_of(&[1; 200]), node(&[], &[1]));
+        let mut handshake = Handshake::Idle;
+        let Authentication::Challenge(challenge) = acceptor.challenge(&mut handshake, 2) else {
+            panic!("no challenge");
+        };
+        let exchange = Exchange { challenge: &challenge, response: &[7; 16] };
+        let proofs = [
+            exchange.hash(&key, Prover::Opener, 0).to_vec(),
+            exchange.mask(&key, &[&key[..], &[1]].concat()),
+            exchange.prove(&key),
+            Vec::new(),
+        ];
+        let response = Authentication::Response { nonce: [7; 16], proofs: proofs.into() };
+        assert_eq!(acceptor.advance(&mut handshake, &response, false, 2), Err(Unproven));
     }
 
     #[test]

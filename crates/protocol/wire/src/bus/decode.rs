@@ -2,8 +2,8 @@
 
 use super::{
     Authentication, Body, BusError, Digest, Extension, GOSSIP, Gossip, HEADER, Handoff, Header,
-    HeartbeatKind, HoldfastFields, IP_LEN, MAGIC, MAX_PROOFS, Name, Nonce, Packet, SIGNATURE,
-    SlotSet, VERSION, at, extension, is_human_name, kind, light, packet_flag,
+    HeartbeatKind, HoldfastFields, IP_LEN, MAGIC, MAX_PROOF_LEN, MAX_PROOFS, Name, Nonce, Packet,
+    SIGNATURE, SlotSet, VERSION, at, extension, is_human_name, kind, light, packet_flag,
 };
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -173,10 +173,10 @@ pub(super) fn body_of(kind: u16, data: &[u8], whole: usize) -> Result<Body, BusE
             Ok(Body::Authentication(Authentication::Challenge(array(data, 0))))
         }
         kind::RESPONSE => {
-            let after_nonce = data.get(size_of::<Nonce>()..).unwrap_or_default();
-            let proofs: &[Digest] = after_nonce.as_chunks().0;
-            exactly(size_of::<Nonce>() + size_of::<Digest>() * proofs.len().min(MAX_PROOFS))?;
-            let (nonce, proofs) = (array(data, 0), proofs.to_vec());
+            let proofs = read_proofs(data.get(size_of::<Nonce>()..).unwrap_or_default());
+            let len: usize = proofs.iter().map(|proof| size_of::<u16>() + proof.len()).sum();
+            exactly(size_of::<Nonce>() + len)?;
+            let nonce = array(data, 0);
             Ok(Body::Authentication(Authentication::Response { nonce, proofs }))
         }
         kind::CONFIRMATION => {
@@ -265,4 +265,18 @@ fn extension(entry: &[u8]) -> Extension {
         _ => None,
     };
     known.unwrap_or_else(|| Extension::Other(kind, content.to_vec()))
+}
+
+/// Reads proofs, each after its length, up to the first that is incomplete or exceeds a limit.
+fn read_proofs(mut data: &[u8]) -> Vec<Vec<u8>> {
+    let mut proofs = Vec::new();
+    while proofs.len() < MAX_PROOFS
+        && let Some((len, rest)) = data.split_first_chunk()
+        && let Some((proof, rest)) = rest.split_at_checked(u16::from_be_bytes(*len).into())
+        && proof.len() <= MAX_PROOF_LEN
+    {
+        proofs.push(proof.to_vec());
+        data = rest;
+    }
+    proofs
 }

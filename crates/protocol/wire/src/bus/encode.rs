@@ -115,7 +115,10 @@ pub(super) fn put_body(body: &Body, out: &mut Vec<u8>) -> (u16, u16, u16) {
         }
         Body::Authentication(Authentication::Response { nonce, proofs }) => {
             out.extend_from_slice(nonce);
-            out.extend_from_slice(proofs.as_flattened());
+            for proof in proofs {
+                out.extend_from_slice(&(proof.len() as u16).to_be_bytes());
+                out.extend_from_slice(proof);
+            }
             kind::RESPONSE
         }
         Body::Authentication(Authentication::Confirmation(proof)) => {

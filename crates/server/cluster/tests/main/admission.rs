@@ -4,6 +4,7 @@ use crate::rig::{Rig, SECOND, TIMEOUT, config, ip};
 use cluster::message::{Message, ToCluster};
 use cluster::{BusAccess, Config};
 use machine::Span;
+use sha2::{Digest as _, Sha256};
 
 const KEY: u8 = 1;
 const OTHER_KEY: u8 = 2;
@@ -11,9 +12,10 @@ const OTHER_KEY: u8 = 2;
 const OUTSIDER: usize = 5;
 
 fn set_keys(rig: &mut Rig, index: usize, own: &[u8], accepted: &[u8], awaits_adoption: bool) {
-    let keys = |bytes: &[u8]| bytes.iter().map(|byte| [*byte; 32]).collect();
-    let (own_keys, accepted_keys) = (keys(own), keys(accepted));
-    rig.send(index, ToCluster::Access(BusAccess { own_keys, accepted_keys, awaits_adoption }));
+    let own_passwords = own.iter().map(|byte| vec![*byte]).collect();
+    let accepted_keys = accepted.iter().map(|byte| Sha256::digest([*byte]).into()).collect();
+    let access = BusAccess { own_passwords, accepted_keys, awaits_adoption };
+    rig.send(index, ToCluster::Access(access));
 }
 
 fn declare(rig: &mut Rig, index: usize) {

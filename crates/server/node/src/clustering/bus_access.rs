@@ -54,18 +54,18 @@ impl BusAccessFeed {
 
 impl Inputs {
     fn access(&self) -> BusAccess {
-        let passwords = self.credentials.iter().map(|login| &login.password);
-        let mut own_keys: Vec<_> = passwords.map(|password| password_digest(password)).collect();
+        let mut own_passwords =
+            Vec::from_iter(self.credentials.iter().map(|login| login.password.clone()));
         let users = || self.acl.users().filter(|user| may_manage(user));
         let mut accepted_keys: Vec<_> =
             users().flat_map(|user| user.password_digests()).copied().collect();
         let is_open = may_manage(self.acl.default_user()) && self.acl.default_user().is_nopass();
-        if is_open || own_keys.is_empty() && self.uses_certificates {
+        if is_open || own_passwords.is_empty() && self.uses_certificates {
             // The servers need no password for each other, but some may have been given one.
-            own_keys.push(password_digest(b""));
-            accepted_keys.extend(&own_keys);
+            own_passwords.push(Vec::new());
+            accepted_keys.extend(own_passwords.iter().map(|password| password_digest(password)));
         }
-        BusAccess { own_keys, accepted_keys, awaits_adoption: self.awaits_adoption }
+        BusAccess { own_passwords, accepted_keys, awaits_adoption: self.awaits_adoption }
     }
 }
 
