@@ -236,7 +236,9 @@ fn check(config: &Config) -> Result<(), &'static str> {
 fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     declaration::check_directory(&config)?;
     enter_data_dir(&mut config)?;
-    config.set_usable_memory(driver::memory_capacity().usable());
+    let mut capacity = driver::memory_capacity();
+    capacity.host /= config.servers_per_host();
+    config.set_usable_memory(capacity.usable());
     let logs = Logs::new(&config, 'M');
     let log = || logs.sink(logs.min_level());
     driver::crash::log_at(logs.file())?;

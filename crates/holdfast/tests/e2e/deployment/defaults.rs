@@ -39,7 +39,9 @@ fn an_operator_can_decline_the_takeover_after_a_crash() {
 #[test]
 fn the_memory_limits_follow_from_the_host_and_stay_out_of_the_file() {
     let set = Deployment::start(3, "");
-    let usable = driver::memory_capacity().usable();
+    // The three servers share this host.
+    let capacity = driver::memory_capacity();
+    let usable = capacity.usable().min(capacity.host / 3);
     expect(set.first, "CONFIG GET maxmemory", &(usable / 100 * 70).to_string());
     expect(set.first, "CONFIG GET maxmemory-clients", &(usable / 100 * 10).to_string());
     expect(set.first, "CONFIG REWRITE", "OK");

@@ -3,6 +3,7 @@
 //! Such a directive follows the rest of the configuration until the operator states a value.
 
 use super::{Config, Directive, find};
+use lossless::Address;
 
 /// The share of the server's memory for `maxmemory`. The rest is for snapshots, the backlog,
 /// fragmentation and the process itself.
@@ -50,6 +51,15 @@ impl Config {
     pub fn set_usable_memory(&mut self, bytes: u64) {
         self.defaults.usable_memory = bytes;
         self.apply_deployment_defaults();
+    }
+
+    /// The most servers that `deployment-peers` lists on one host. They share its memory, and any
+    /// shard may get a copy there.
+    pub fn servers_per_host(&self) -> u64 {
+        let peers = self.declaration().peers;
+        let neighbours =
+            |own: &Address| peers.iter().filter(|peer| peer.host() == own.host()).count();
+        peers.iter().map(neighbours).max().unwrap_or(1) as u64
     }
 
     /// Whether the directive with this name has its value from the defaults of a deployment.
@@ -139,6 +149,15 @@ mod tests {
                 assert_eq!(values(&parse(&text)), expected, "{text}");
             }
         }
+    }
+
+    #[test]
+    fn the_host_with_the_most_servers_counts() {
+        for (peers, count) in [("a b c", 1), ("a:1 a:2 b:1 b:2 b:3 c:1", 3)] {
+            let config = parse(&format!("deployment-name shop\ndeployment-peers {peers}"));
+            assert_eq!(config.servers_per_host(), count, "{peers}");
+        }
+        assert_eq!(parse("").servers_per_host(), 1);
     }
 
     #[test]
