@@ -6,6 +6,7 @@ mod cluster_bus;
 mod declarations;
 mod defaults;
 mod exactly_once;
+mod functions;
 mod identity;
 mod lost_majority;
 mod maintenance;
@@ -15,6 +16,7 @@ mod settings;
 mod standalone_proxy;
 mod subscribers;
 mod tunnels;
+mod user_files;
 
 use crate::support::cluster::{Up, stop_check};
 use anyhow::{Context, Result, ensure};

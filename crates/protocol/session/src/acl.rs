@@ -20,7 +20,7 @@ mod user;
 pub use check::{Denial, Reason};
 pub use command::{AclState, FollowUp, change_users};
 pub use databases::Databases;
-pub use file_queue::{FileQueue, FileRequest};
+pub use file_queue::{Completion, FileQueue, FileRequest};
 pub use log::{Context, Log, Violation};
 pub use user::{InvalidRule, RuleError, User};
 

@@ -101,7 +101,7 @@ pub enum Awaited {
     SlotImport,
     /// The cutover of the request's slot has ended, or the target has caught up.
     Slot,
-    /// The deployment has confirmed a change of its settings.
+    /// The deployment has confirmed a change of its settings or function libraries.
     Settings,
     /// This server has verified that its users are those of the deployment.
     Verification,

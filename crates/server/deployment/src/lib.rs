@@ -12,6 +12,7 @@
 //! | `vote` | who manages while no shard is serving |
 //! | `manager` | when to poll, plan and repeat |
 //! | `settings` | the directives and users that all servers share, and how they change |
+//! | `libraries` | how a change of the function libraries reaches all shards |
 //! | `comparison` | how a server learns of a recovery from a peer that rejects its credentials |
 //! | `departure` | whether a cluster can do without a node that is stopping |
 //! | `service_watch` | whether the deployment can do without a server that has damaged files |
@@ -22,6 +23,7 @@
 mod comparison;
 mod declaration;
 mod departure;
+mod libraries;
 mod link;
 mod manager;
 mod observation;
@@ -37,6 +39,7 @@ mod vote;
 pub use comparison::Verdict;
 pub use declaration::{Declaration, Shape, check_name, parse_peers};
 pub use departure::{Need, Reliance};
+pub use libraries::{LibraryDistribution, LibraryScope, LibraryUpdate};
 pub use manager::{Announcement, Manager, Situation, State, Status};
 pub use observation::ClusterNode;
 pub use order::{ORDER_LIFETIME, Order};

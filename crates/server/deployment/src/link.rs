@@ -14,6 +14,8 @@ use wire::value::{Value, decode};
 const TIMEOUT: Span = Span::secs(1);
 /// How long an order may take. Some wait for the disk.
 const ORDER_TIMEOUT: Span = Span::secs(5);
+/// A large request gets the additional time that it takes at this rate.
+const MIN_BYTES_PER_MS: u64 = 1000;
 /// The longest reply. The settings have at most half of this.
 const MAX_REPLY: usize = 1 << 20;
 /// The remedies for rejected credentials.
@@ -26,6 +28,8 @@ pub(crate) enum Outcome {
     Order(Result<(), String>),
     /// The peer's settings, unless it has refused the exchange.
     Merge(Option<Settings>),
+    /// The result of an update of the peer's function libraries.
+    Libraries(Result<(), String>),
 }
 
 /// What a request is for.
@@ -34,6 +38,7 @@ pub(crate) enum Purpose {
     Report,
     Order,
     Merge,
+    Libraries,
 }
 
 #[derive(Debug, Default)]
@@ -138,9 +143,10 @@ impl Link {
     ) -> bool {
         let is_ready = self.is_idle() && self.conn().is_some();
         if is_ready {
-            let timeout = if purpose == Purpose::Order { ORDER_TIMEOUT } else { TIMEOUT };
-            let (mut bytes, deadline) = (Vec::new(), now + timeout);
+            let mut bytes = Vec::new();
             encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
+            let timeout = if purpose == Purpose::Order { ORDER_TIMEOUT } else { TIMEOUT };
+            let deadline = now + timeout + Span::millis(bytes.len() as u64 / MIN_BYTES_PER_MS);
             self.request =
                 Some(Request { bytes, comparison: None, awaits_auth: false, purpose, deadline });
             self.flush(out);
@@ -162,6 +168,7 @@ impl Link {
         (self.state, self.rejections) = (State::Closed, 0);
         match self.request.take() {
             Some(Request { purpose: Purpose::Order, .. }) => Outcome::Order(Err(why)),
+            Some(Request { purpose: Purpose::Libraries, .. }) => Outcome::Libraries(Err(why)),
             _ => Outcome::Report(Err(why)),
         }
     }
@@ -231,17 +238,15 @@ impl Link {
     fn complete(&mut self, reply: &Value, findings: &mut Findings, out: &mut Out) -> Outcome {
         let error = error_text(reply);
         let comparison = self.request.as_ref().and_then(|request| request.comparison);
+        let result = error.as_ref().map_or(Ok(()), |error| Err(format!("replies: {error}")));
         match self.request.take().map(|request| request.purpose) {
-            Some(Purpose::Order) => {
-                return Outcome::Order(
-                    error.map_or(Ok(()), |error| Err(format!("replies: {error}"))),
-                );
-            }
+            Some(Purpose::Order) => return Outcome::Order(result),
             Some(Purpose::Merge) => {
                 return Outcome::Merge(
                     reply.as_bytes().and_then(|text| Settings::parse(text).ok()),
                 );
             }
+            Some(Purpose::Libraries) => return Outcome::Libraries(result),
             Some(Purpose::Report) | None => {}
         }
         let text = reply.as_bytes().and_then(|bytes| str::from_utf8(bytes).ok());

@@ -10,6 +10,7 @@ pub use announcement::{Announcement, State, Status};
 
 use crate::declaration::Declaration;
 use crate::departure::Reliance;
+use crate::libraries::LibraryUpdate;
 use crate::observation::{ClusterNode, Observation};
 use crate::order::Order;
 use crate::peers::{Peer, Peers};
@@ -47,6 +48,8 @@ pub struct Situation<'s> {
     /// It has lost contact with its witnesses or its cluster, which may have moved. Or it has a
     /// replica that gossip has not introduced yet.
     pub is_isolated: bool,
+    /// It has function libraries to send to other shards.
+    pub has_library_update: bool,
     /// Its settings.
     pub settings: &'s Settings,
     /// A client waits for a change of the settings, or for their verification.
@@ -232,6 +235,30 @@ impl Manager {
     }
 }
 
+/// The connections of the survey also carry the updates of the function libraries.
+impl Manager {
+    /// Whether the connection to this address is ready for an update.
+    pub fn is_link_idle(&self, to: &Address) -> bool {
+        self.peers.get(to).is_some_and(Peer::is_idle)
+    }
+
+    /// Sends an update over such a connection.
+    pub fn send_libraries(
+        &mut self,
+        to: &Address,
+        update: LibraryUpdate,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        self.peers.order(to, &Order::Libraries(update), now, out);
+    }
+
+    /// Takes the results of the updates. An error is the rest of a sentence about the address.
+    pub fn take_library_answers(&mut self) -> Vec<(Address, Result<(), String>)> {
+        self.peers.take_library_answers()
+    }
+}
+
 /// State queries.
 impl Manager {
     /// When [`Manager::advance`] has to be called.
@@ -347,6 +374,7 @@ impl Manager {
         let has_manager = own.is_leader || self.announced(now).is_some();
         let is_settled = has_manager && self.is_confirmed && !own.is_superseded;
         let is_settled = is_settled && self.is_verified(now) && !situation.is_urgent;
+        let is_settled = is_settled && !situation.has_library_update;
         // Only the manager of a healthy cluster polls, or the traffic would be quadratic.
         self.is_surveying =
             !own.shape.is_cluster || own.is_leader || situation.is_isolated || !is_settled;
@@ -510,20 +538,11 @@ impl Manager {
         let is_notable = earlier.is_none() && !matches!(step.order, Order::Balanced(_));
         let attempt = Attempt::new(step.clone(), earlier, now);
         self.set_status(status, now);
-        if !is_due || !self.send_order(&step, now, out) {
+        if !is_due || !self.peers.order(&step.to, &step.order, now, out) {
             return None;
         }
         self.attempt = Some(attempt);
         is_notable.then_some(step.text)
-    }
-
-    /// Returns whether the connection was ready for the order.
-    fn send_order(&mut self, step: &Step, now: Instant, out: &mut Out) -> bool {
-        let report = self.peers.get(&step.to).and_then(|peer| peer.current());
-        let clock = report.map_or(0, |report| report.clock);
-        let mut words = vec!["DEPLOYMENT".into(), "ORDER".into(), clock.to_string()];
-        words.extend(step.order.words());
-        self.peers.order(&step.to, &words, now, out)
     }
 
     fn poll(&mut self, situation: Situation<'_>, period: Span, now: Instant, out: &mut Out) {

@@ -1,5 +1,6 @@
 //! What the manager asks of a server: the arguments of DEPLOYMENT ORDER after the clock.
 
+use crate::libraries::LibraryUpdate;
 use lossless::{Address, DeploymentId};
 use machine::Span;
 
@@ -42,6 +43,8 @@ pub enum Order {
     ExpectRemoval,
     /// Run this subcommand of CLUSTER.
     Cluster(Vec<String>),
+    /// Change function libraries. Any primary of a cluster may send this.
+    Libraries(LibraryUpdate),
 }
 
 impl Order {
@@ -69,6 +72,7 @@ impl Order {
             Order::Declare(shards, replicas) => format!("DECLARE {shards} {replicas}"),
             Order::ExpectRemoval => "EXPECT-REMOVAL".into(),
             Order::Cluster(words) => format!("CLUSTER {}", words.join(" ")),
+            Order::Libraries(update) => format!("LIBRARIES {}", update.words().join(" ")),
         };
         line.split(' ').map(String::from).collect()
     }
@@ -102,6 +106,7 @@ impl Order {
             ["CLUSTER", name, ..] if Order::SUBCOMMANDS.contains(name) => {
                 Order::Cluster(words[1..].iter().copied().map(String::from).collect())
             }
+            ["LIBRARIES", rest @ ..] => Order::Libraries(LibraryUpdate::parse(rest)?),
             _ => return None,
         })
     }

@@ -3,6 +3,7 @@
 use crate::comparison::{Findings, Verdict};
 use crate::declaration::MAX_PEERS;
 use crate::link::{Link, Outcome, Purpose};
+use crate::order::Order;
 use crate::report::Report;
 use crate::settings::{Settings, Stamp};
 use lossless::{Address, LinkOptions};
@@ -59,12 +60,19 @@ pub(crate) struct Peer {
     merged: Option<([Stamp; 2], Instant)>,
     /// The settings that it has sent, until they are taken.
     settings: Option<Settings>,
+    /// The result of the last update of its function libraries, until it is taken.
+    library_answer: Option<Result<(), String>>,
 }
 
 impl Peer {
     /// Its report, unless it has failed since.
     pub(crate) fn current(&self) -> Option<&Report> {
         self.report.as_deref().filter(|_| self.failure.is_none())
+    }
+
+    /// Whether its connection is ready for a request.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.link.is_idle() && self.link.conn().is_some()
     }
 
     fn due(&self, period: Span, outdated_at: Instant) -> Instant {
@@ -82,6 +90,10 @@ impl Peer {
             Outcome::Merge(settings) => {
                 // The next report shows what the peer has taken.
                 (self.settings, self.asked) = (settings, None);
+                return None;
+            }
+            Outcome::Libraries(result) => {
+                self.library_answer = Some(result);
                 return None;
             }
             Outcome::Report(Ok(report)) => (self.report, self.failure) = (Some(report), None),
@@ -247,11 +259,23 @@ impl Peers {
     pub(crate) fn order(
         &mut self,
         to: &Address,
-        words: &[String],
+        order: &Order,
         now: Instant,
         out: &mut Out,
     ) -> bool {
-        self.peers.get_mut(to).is_some_and(|peer| peer.link.send(Purpose::Order, words, now, out))
+        let Some(peer) = self.peers.get_mut(to) else { return false };
+        let clock = peer.current().map_or(0, |report| report.clock);
+        let mut words = vec!["DEPLOYMENT".into(), "ORDER".into(), clock.to_string()];
+        words.extend(order.words());
+        let is_update = matches!(order, Order::Libraries(_));
+        let purpose = if is_update { Purpose::Libraries } else { Purpose::Order };
+        peer.link.send(purpose, &words, now, out)
+    }
+
+    /// Takes the answers to updates of the function libraries.
+    pub(crate) fn take_library_answers(&mut self) -> Vec<(Address, Result<(), String>)> {
+        let peers = self.peers.iter_mut();
+        peers.filter_map(|(at, peer)| Some((at.clone(), peer.library_answer.take()?))).collect()
     }
 
     /// Exchanges settings with the members that have other ones.

@@ -3,7 +3,7 @@
 mod field;
 
 use crate::declaration::Shape;
-use crate::settings::{Login, Stamp};
+use crate::settings::{Login, Stamp, Version};
 use field::Field;
 use lossless::{Address, DeploymentId, ShardId, Sickness, WitnessId, WitnessRef};
 use planner::Slots;
@@ -175,6 +175,9 @@ report! {
     authenticates_bus: bool,
     /// The number of shards for which the slots were last balanced; 0 before they are assigned.
     balanced_for: u16,
+    /// The latest update of the function libraries that it has seen; `None` if its release takes
+    /// no updates.
+    library_version: Option<Version>,
 
     // Settings.
     /// The settings that it has applied; `None` if its release has none.
@@ -185,6 +188,10 @@ report! {
     may_be_superseded: bool,
     /// They include users.
     overrides_users: bool,
+    /// It has no user except `default` and the servers' own.
+    lacks_users: bool,
+    /// It is turning its users into settings, which a new server has to find when it joins.
+    is_sharing_users: bool,
     /// It polls a member whose release has no settings.
     has_older_peers: bool,
     /// The node IDs of the servers that have lately polled it, except those in its CLUSTER NODES.

@@ -40,6 +40,8 @@ pub(crate) enum Rule {
     CurrentWitnesses,
     /// In a cluster, both count only for a shard that the witnesses know to have slots.
     ShardWithSlots,
+    /// A shard changes its function libraries only for the latest update that it has seen.
+    OrderedLibraries,
 }
 
 #[cfg(test)]

@@ -45,6 +45,7 @@ mod request;
 mod retirements;
 mod scripting;
 mod set_aside_files;
+mod shared_libraries;
 mod shared_settings;
 mod shutdown;
 mod slot_jobs;

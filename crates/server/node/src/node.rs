@@ -27,7 +27,8 @@ use crate::request::{CommandDispatch, ParsedInput, specs};
 use crate::retirements::Retirements;
 use crate::scripting::Scripting;
 use crate::set_aside_files::SetAsideFiles;
-use crate::shared_settings::{Changes, SharedSettings, TrustCode, Verification};
+use crate::shared_libraries::SharedLibraries;
+use crate::shared_settings::{Changes, SharedSettings, TrustCode, UserHandover, Verification};
 use crate::shutdown::Shutdown;
 use crate::slot_jobs::{ShardMarkers, SlotClaims, SlotExport, SlotImport, SlotJobs, SlotPause};
 use crate::snapshot::Snapshot;
@@ -144,6 +145,8 @@ pub struct Node {
     pub(crate) manager: Manager,
     pub(crate) shared: SharedSettings,
     pub(crate) changes: Changes,
+    pub(crate) user_handover: UserHandover,
+    pub(crate) libraries: SharedLibraries,
     pub(crate) verification: Verification,
     pub(crate) trust_code: TrustCode,
     /// The last statement of a stopping primary that counts on this server, and when it arrived.
@@ -255,6 +258,8 @@ impl Node {
             reply_table: ReplyTable::default(),
             retirements: Retirements::default(),
             changes: Changes::default(),
+            user_handover: UserHandover::default(),
+            libraries: SharedLibraries::default(),
             verification: Verification::default(),
             reliance: None,
             provisional: VecDeque::new(),

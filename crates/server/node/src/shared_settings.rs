@@ -5,12 +5,14 @@ mod changes;
 mod edit;
 mod logins;
 mod trust_code;
+mod user_handover;
 mod verification;
 
 pub(crate) use changes::Changes;
-pub(crate) use edit::Edit;
+pub(crate) use edit::{Edit, LocalUser};
 pub(crate) use logins::{is_own_user, proxy_credentials};
 pub(crate) use trust_code::TrustCode;
+pub(crate) use user_handover::UserHandover;
 pub(crate) use verification::Verification;
 
 use crate::config::{self, Config};
@@ -18,7 +20,7 @@ use crate::file_owner::FileOwner;
 use deployment::{Entry, Key, Report, Settings, Stamp, Version};
 use lossless::TextFile;
 use machine::{FileError, FileOutput, Instant, Out, Ticket};
-use session::acl::Acl;
+use session::acl::{Acl, DEFAULT_USER};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The directives that cannot change while loading.
@@ -103,6 +105,12 @@ fn set_value(config: &mut Config, key: &Key, value: Option<&[u8]>) -> Result<(),
             config.set(directive, &[value.unwrap_or_default()])
         }
     }
+}
+
+/// The names of the users that a server does not need in order to join its deployment.
+fn application_users(config: &Config) -> impl Iterator<Item = &[u8]> {
+    let names = config.admission.acl.users().map(|user| user.name());
+    names.filter(|name| *name != DEFAULT_USER && !is_own_user(config, name))
 }
 
 fn is_fixed_while_loading(key: &Key) -> bool {
@@ -251,7 +259,24 @@ impl SharedSettings {
     pub(crate) fn describe(&self, config: &Config, report: &mut Report) {
         (report.settings, report.saved_settings) = (Some(self.applied_stamp), self.saved_stamp);
         report.overrides_users = self.settings.has_users();
+        report.lacks_users = application_users(config).next().is_none();
         (report.logins, report.saved_logins) = (logins::of(config), logins::of(&self.files));
+    }
+
+    /// The users of this server for which there is no setting.
+    pub(crate) fn unshared_users<'s>(
+        &'s self,
+        config: &'s Config,
+    ) -> impl Iterator<Item = LocalUser> {
+        let keys = application_users(config).map(|name| Key::User(name.to_vec()));
+        keys.filter(|key| !self.settings.entries().contains_key(key)).map(|key| {
+            let rules = value_of(config, &key);
+            LocalUser {
+                replaced: replaced(&self.files, &key, rules.as_deref())[0],
+                key,
+                previous: rules,
+            }
+        })
     }
 
     /// Each setting, and where its value on this server comes from: `deployment`, `file`, or
@@ -344,6 +369,25 @@ impl SharedSettings {
         self.files.admission.acl.take_users(acl, password);
         self.applied.retain(|key, _| !is_loaded || matches!(key, Key::Directive(_)));
         self.follow_files();
+    }
+
+    /// The users that change on this server when ACL LOAD has read these.
+    pub(crate) fn changed_by_load(&self, config: &Config, loaded: &Acl) -> Vec<LocalUser> {
+        let mut files = self.files.clone();
+        files.admission.acl = loaded.clone();
+        let users = config.admission.acl.users().chain(loaded.users());
+        let keys: BTreeSet<Key> = users.map(|user| Key::User(user.name().to_vec())).collect();
+        let change = |key: Key| {
+            let entry = self.settings.entries().get(&key);
+            let rules = match entry.filter(|entry| is_in_force(&files, &key, entry)) {
+                Some(entry) => entry.value.clone(),
+                None => value_of(&files, &key),
+            };
+            let previous = value_of(config, &key);
+            let replaced = replaced(&self.files, &key, rules.as_deref())[0];
+            (previous != rules).then_some(LocalUser { key, previous, replaced })
+        };
+        keys.into_iter().filter_map(change).collect()
     }
 
     /// A file that has caught up with an entry wins as soon as it changes again.

@@ -89,7 +89,11 @@ impl Sentinel {
 
     /// Continues ACL LOAD and ACL SAVE.
     pub(crate) fn advance_acl_file(&mut self, out: &mut Out) {
-        if self.acl.files.advance(&mut self.server_config.admission.acl, &mut self.sessions, out) {
+        let acl = &mut self.server_config.admission.acl;
+        let Some(completion) = self.acl.files.advance(acl, out) else { return };
+        let has_loaded = completion.has_loaded();
+        completion.reply(acl, &mut self.sessions, out);
+        if has_loaded {
             self.apply_users(None, out);
         }
     }

@@ -15,7 +15,7 @@ pub(super) const TRUSTS: &str = "trusts its users";
 const NEEDS_CODE: &str = "TRUST needs proof";
 
 /// Whether a user can read with this password.
-fn can_read(port: u16, login: &str) -> bool {
+pub(super) fn can_read(port: u16, login: &str) -> bool {
     let replies = Connection::open(port)
         .and_then(|mut connection| connection.pipeline(&[&format!("AUTH {login}"), "DBSIZE"]));
     replies.is_ok_and(|replies| matches!(replies[..], [_, wire::value::Value::Integer(_)]))

@@ -114,38 +114,14 @@ impl FileQueue {
         self.jobs.front().is_some_and(|job| matches!(job.stage, Stage::Queued | Stage::Done(_)))
     }
 
-    /// Whether the next [`FileQueue::advance`] completes an operation that has written the file.
-    pub fn has_saved(&self) -> bool {
-        let is_saved =
-            |job: &Job| job.request == FileRequest::Save && matches!(job.stage, Stage::Done(Ok(_)));
-        self.jobs.front().is_some_and(is_saved)
-    }
-
-    /// Completes a finished operation and starts the next. Returns whether the users were
-    /// replaced; the caller then [updates the sessions](Acl::update_sessions).
-    pub fn advance(&mut self, acl: &mut Acl, sessions: &mut Sessions, out: &mut Out) -> bool {
-        let mut is_replaced = false;
+    /// Completes a finished operation, which may replace the users, and starts the next.
+    pub fn advance(&mut self, acl: &mut Acl, out: &mut Out) -> Option<Completion> {
+        let mut completion = None;
         if let Some(Job { request, conn, stage: Stage::Done(result), .. }) =
             self.jobs.pop_front_if(|job| matches!(job.stage, Stage::Done(_)))
         {
             let result = complete(request, result, acl, out);
-            is_replaced = request == FileRequest::Load && result.is_ok();
-            let mut encoded = Vec::new();
-            let mut reply = Reply::new(&mut encoded, Protocol::Resp2);
-            match result {
-                Ok(()) => reply.ok(),
-                Err(why) => reply.error(&format!("ERR {why}")),
-            }
-            if let Some(conn) = conn {
-                sessions.reply_deferred(conn, Awaited::Rewrite, &encoded, out);
-                // The client has its reply even if it has just deleted its own user.
-                if let Some(session) = sessions.get_mut(conn)
-                    && !acl.update_session(session)
-                {
-                    session.closing = true;
-                    out.close_after_flush(conn);
-                }
-            }
+            completion = Some(Completion { conn, request, result });
         }
         if let Some(job @ Job { stage: Stage::Queued, .. }) = self.jobs.front_mut() {
             let (file, path) = (job.file, acl.file.clone());
@@ -159,7 +135,47 @@ impl FileQueue {
                 }
             };
         }
-        is_replaced
+        completion
+    }
+}
+
+/// An operation that has ended, and whose client has yet to get its reply.
+#[must_use]
+pub struct Completion {
+    /// The client that waits for [`Awaited::Rewrite`], if any.
+    pub conn: Option<ConnId>,
+    request: FileRequest,
+    result: Result<(), String>,
+}
+
+impl Completion {
+    /// Whether the file and the users are the same now.
+    pub fn is_ok(&self) -> bool {
+        self.result.is_ok()
+    }
+
+    /// Whether the users have been replaced. The caller has to
+    /// [update the sessions](Acl::update_sessions) after the reply.
+    pub fn has_loaded(&self) -> bool {
+        self.request == FileRequest::Load && self.is_ok()
+    }
+
+    /// Replies to the client, even if it has just deleted its own user from `acl`.
+    pub fn reply(self, acl: &Acl, sessions: &mut Sessions, out: &mut Out) {
+        let Some(conn) = self.conn else { return };
+        let mut encoded = Vec::new();
+        let mut reply = Reply::new(&mut encoded, Protocol::Resp2);
+        match self.result {
+            Ok(()) => reply.ok(),
+            Err(why) => reply.error(&format!("ERR {why}")),
+        }
+        sessions.reply_deferred(conn, Awaited::Rewrite, &encoded, out);
+        if let Some(session) = sessions.get_mut(conn)
+            && !acl.update_session(session)
+        {
+            session.closing = true;
+            out.close_after_flush(conn);
+        }
     }
 }
 

@@ -156,6 +156,9 @@ pub(super) fn admit(seen: &Observation<'_>) -> Planned {
         // The steps that need no new member go on until enough servers answer.
         return Ok(());
     }
+    if seen.own.is_sharing_users {
+        return Err(Next::Wait(format!("Sharing the users, which {node} needs")));
+    }
     let balanced_for = seen.own.balanced_for;
     let order = Order::Join { deployment, is_founder: false, balanced_for, witnesses };
     step(*node, order, format!("Admitting {node}"))

@@ -436,7 +436,8 @@ fn removal_case(rule: Rule) -> (World, &'static str) {
         | Rule::SavedByMajority
         | Rule::OutlastTrust
         | Rule::CurrentWitnesses
-        | Rule::ShardWithSlots => {
+        | Rule::ShardWithSlots
+        | Rule::OrderedLibraries => {
             unreachable!("other tests remove {rule:?}")
         }
     }

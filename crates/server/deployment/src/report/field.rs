@@ -1,7 +1,7 @@
 //! The text form of each type that a report has.
 
 use crate::declaration::Shape;
-use crate::settings::{Login, Stamp, escape, unescape};
+use crate::settings::{Login, Stamp, Version, escape, unescape};
 use lossless::{Address, DeploymentId, ShardId, Sickness, WitnessId, WitnessRef};
 use planner::Slots;
 
@@ -39,6 +39,7 @@ fields! {
     ShardId: ShardId::parse,
     Sickness: Sickness::parse,
     Stamp: Stamp::parse,
+    Version: Version::parse,
     WitnessId: WitnessId::parse,
     WitnessRef: WitnessRef::parse,
 }

@@ -41,7 +41,7 @@ fn text(word: &str) -> Option<Vec<u8>> {
 }
 
 impl Version {
-    fn parse(word: &str) -> Option<Self> {
+    pub(crate) fn parse(word: &str) -> Option<Self> {
         let (number, nonce) = word.split_once('-')?;
         Some(Version { number: number.parse().ok()?, nonce: hexadecimal(nonce)? })
     }

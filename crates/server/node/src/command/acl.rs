@@ -2,6 +2,7 @@
 
 use crate::node::Node;
 use crate::request::RequestContext;
+use crate::shared_settings::Edit;
 use machine::{ConnId, Now, Out};
 use session::acl::{FileRequest, FollowUp};
 use session::{Awaited, Session};
@@ -49,14 +50,29 @@ impl Node {
         }
     }
 
-    /// The file has the users without the deployment's settings, which then apply again.
+    /// The file has the users without the deployment's settings, which then apply again. What ACL
+    /// LOAD changes becomes a setting, or a failover would undo the change.
     #[cold]
     fn run_acl_file(&mut self, now: Now, out: &mut Out) {
         let mut acl = self.shared.for_files(self.config.clone()).admission.acl;
-        let is_saved = self.acl.files.has_saved();
-        let is_loaded = self.acl.files.advance(&mut acl, &mut self.sessions, out);
-        if is_saved || is_loaded {
+        let completion = self.acl.files.advance(&mut acl, out);
+        let Some(completion) = completion else { return };
+        let is_loaded = completion.has_loaded();
+        let is_shared = is_loaded && self.shares_settings(now) && !self.is_on_its_own();
+        let changed =
+            if is_shared { self.shared.changed_by_load(&self.config, &acl) } else { Vec::new() };
+        if completion.is_ok() {
             self.shared.on_acl_file(&acl, is_loaded);
+        }
+        if changed.is_empty() {
+            completion.reply(&acl, &mut self.sessions, out);
+        } else {
+            if let Some(session) = completion.conn.and_then(|conn| self.sessions.get_mut(conn)) {
+                session.waiting.begin(Awaited::Settings);
+                session.waiting.end(Awaited::Rewrite);
+            }
+            self.changes.push(completion.conn, Edit::Share(changed));
+            self.manager.wake();
         }
         if is_loaded {
             self.config.admission.acl = acl;

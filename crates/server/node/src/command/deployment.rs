@@ -136,6 +136,7 @@ impl Node {
                     cx,
                 );
             }
+            Order::Libraries(update) => self.update_libraries(&update, session, now),
             Order::Takeover if !self.own_report(now).is_lost => Err("ERR This shard is not lost"),
             Order::Takeover => {
                 self.lossless.stand(Motive::Takeover { is_forced: true }, now.mono);

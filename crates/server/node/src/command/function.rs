@@ -1,15 +1,23 @@
 //! FUNCTION and FCALL.
 
+mod change;
+
+use crate::clustering::ClusterState;
 use crate::node::Node;
 use crate::request::RequestContext;
-use crate::scripting::{Callee, RestorePolicy, ScriptRules};
+use crate::scripting::{Callee, ScriptRules};
+use change::LibraryChange;
 use machine::Now;
 use script::Function;
 use session::Session;
+use store::effects::Effects;
 use store::rdb::payload;
 use wire::command::{self, CommandId};
 use wire::reply::Reply;
 use wire::{glob, number};
+
+const NO_SLOTS: &str = "ERR This server has no slots, and so no function libraries. Send the \
+    command to a primary, or to a proxy port";
 
 impl Node {
     /// FCALL and FCALL_RO.
@@ -57,70 +65,47 @@ impl Node {
     pub(super) fn function_command(
         &mut self,
         id: CommandId,
-        session: &Session,
+        session: &mut Session,
         args: &[&[u8]],
         cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(cx.buffer, session.protocol);
-        let reply = &mut reply;
+        let reply_start = cx.buffer.len();
+        let reply = &mut Reply::new(cx.buffer, session.protocol);
         if id == CommandId::FunctionKill {
             return self.kill_script(true, reply);
         }
-        let texts = &mut self.data.keyspace.functions;
-        let libraries = self.scripting.libraries();
-        libraries.sync(texts, cx.out);
-        let changed = match (id, &args[2..]) {
-            (CommandId::FunctionLoad, [options @ .., text]) => {
-                match options.iter().find(|word| !word.eq_ignore_ascii_case(b"replace")) {
-                    Some(word) => {
-                        Err(format!("Unknown option given: {}", String::from_utf8_lossy(word)))
-                    }
-                    None => {
-                        let policy = if options.is_empty() {
-                            RestorePolicy::Append
-                        } else {
-                            RestorePolicy::Replace
-                        };
-                        libraries.load(text, policy, texts, cx.out).map(Some)
-                    }
-                }
-            }
-            (CommandId::FunctionRestore, [payload, how @ ..]) => {
-                restore_policy(how).and_then(|policy| {
-                    let coming = payload::functions(payload)?;
-                    let coming: Vec<&[u8]> = coming.iter().map(|text| &text[..]).collect();
-                    libraries.restore(&coming, policy, texts, cx.out)?;
-                    Ok(None)
-                })
-            }
-            (CommandId::FunctionDelete, [name]) => {
-                if libraries.delete(name, texts) {
-                    Ok(None)
-                } else {
-                    Err("Library not found".into())
-                }
-            }
-            (CommandId::FunctionFlush, how) => flushes(how).map(|()| {
-                texts.clear();
-                None
-            }),
-            (CommandId::FunctionDump, _) => {
-                return reply.bulk(&payload::encode_functions(texts));
-            }
-            (CommandId::FunctionStats, _) => return self.function_stats(cx.now, reply),
-            (_, words) => return self.function_list(words, reply),
+        let texts = &self.data.keyspace.functions;
+        self.scripting.libraries().sync(texts, cx.out);
+        let change = match id {
+            CommandId::FunctionDump => return reply.bulk(&payload::encode_functions(texts)),
+            CommandId::FunctionStats => return self.function_stats(cx.now, reply),
+            CommandId::FunctionList => return self.function_list(&args[2..], reply),
+            _ => LibraryChange::parse(id, &args[2..]),
         };
-        match changed {
-            Ok(Some(loaded)) => reply.bulk(loaded.as_bytes()),
-            Ok(None) => reply.ok(),
+        let clustering = self.clustering.as_ref().filter(|_| self.is_member());
+        let is_shared = clustering.is_some() && self.role.is_primary() && !self.files.is_loading();
+        if is_shared && !clustering.is_some_and(ClusterState::holds_slots) {
+            return reply.error(NO_SLOTS);
+        }
+        let outcome = change.and_then(|change| {
+            let texts = &mut self.data.keyspace.functions;
+            if !change.repeats_delivery(&self.libraries, texts) {
+                change.apply(self.scripting.libraries(), texts, cx.out)?;
+                record_effects(id, args, &mut self.data.effects);
+            }
+            Ok(change)
+        });
+        let change = match outcome {
+            Ok(change) => change,
             Err(why) => return reply.error(&format!("ERR {why}")),
+        };
+        match &change {
+            LibraryChange::Load { name, .. } => reply.bulk(name.as_bytes()),
+            _ => reply.ok(),
         }
-        if id != CommandId::FunctionRestore {
-            return self.data.effects.verbatim(1);
+        if is_shared {
+            self.share_libraries(change.scope(), reply_start, session, cx);
         }
-        let (payload, mut args) = (payload::functions_in_version_10(args[2]), args.to_vec());
-        args[2] = &payload;
-        self.data.effects.command(1, &args);
     }
 
     /// FUNCTION STATS.
@@ -203,31 +188,11 @@ fn list_options<'a>(words: &[&'a [u8]]) -> Result<(Option<&'a [u8]>, bool), Stri
     Ok((pattern, with_code))
 }
 
-fn restore_policy(words: &[&[u8]]) -> Result<RestorePolicy, String> {
-    let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
-    match words {
-        [] => Ok(RestorePolicy::Append),
-        [word] if is(word, "append") => Ok(RestorePolicy::Append),
-        [word] if is(word, "replace") => Ok(RestorePolicy::Replace),
-        [word] if is(word, "flush") => Ok(RestorePolicy::Flush),
-        [_] => {
-            Err("Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
-                .into())
-        }
-        _ => Err(misused("restore")),
+fn record_effects(id: CommandId, args: &[&[u8]], effects: &mut Effects) {
+    if id != CommandId::FunctionRestore {
+        return effects.verbatim(1);
     }
-}
-
-/// Validates the arguments of FUNCTION FLUSH. Libraries are few, so ASYNC is also synchronous.
-fn flushes(words: &[&[u8]]) -> Result<(), String> {
-    match words {
-        [] => Ok(()),
-        [how] if how.eq_ignore_ascii_case(b"sync") || how.eq_ignore_ascii_case(b"async") => Ok(()),
-        [_] => Err("FUNCTION FLUSH only supports SYNC|ASYNC option".into()),
-        _ => Err(misused("flush")),
-    }
-}
-
-fn misused(name: &str) -> String {
-    format!("unknown subcommand or wrong number of arguments for '{name}'. Try FUNCTION HELP.")
+    let (payload, mut args) = (payload::functions_in_version_10(args[2]), args.to_vec());
+    args[2] = &payload;
+    effects.command(1, &args);
 }

@@ -17,8 +17,8 @@ const SYNTAX: &str = "ERR syntax error";
 const NOT_SHARED: &str = "ERR This server shares no settings. It is in no deployment, or a member \
     runs an earlier release";
 const IN_TRANSACTION: &str = "ERR The settings of a deployment cannot change inside a transaction";
-const LOAD_IS_LOCAL: &str = "ERR ACL LOAD reads the file of one server. Send it to the client port \
-    of each server";
+const LOAD_IS_LOCAL: &str = "ERR ACL LOAD reads the file of one server. Send it to that server's \
+    client port";
 
 fn is_tunnel_request(words: &[&[u8]]) -> bool {
     matches!(words, [option] if option.eq_ignore_ascii_case(TUNNEL.as_bytes()))
@@ -266,9 +266,7 @@ impl Node {
         if !is_setting {
             return false;
         }
-        // An operator who repairs a server without its peers cannot wait for a majority.
-        let is_on_its_own = self.verification.is_trusted() || self.is_own_witness();
-        if !session.modes.is_proxied && (is_on_its_own || !is_shared_on_any_port(id, args)) {
+        if !session.modes.is_proxied && (self.is_on_its_own() || !is_shared_on_any_port(id, args)) {
             return false;
         }
         let edit = match id {
@@ -301,7 +299,7 @@ impl Node {
             return cx.buffer.extend_from_slice(&error);
         }
         session.waiting.begin(Awaited::Settings);
-        self.changes.push(session.conn, edit);
+        self.changes.push(Some(session.conn), edit);
         self.manager.wake();
     }
 }

@@ -1,5 +1,6 @@
 //! The `deployment-*` directives: joining, and driving the [manager](deployment::Manager).
 
+pub(super) mod libraries;
 mod replica_set;
 mod report;
 mod returned_clients;
@@ -15,6 +16,7 @@ use cluster::{NodeId, NodeView};
 use deployment::{ClusterNode, Manager, Report, Situation};
 use lossless::{Address, DeploymentId, Membership};
 use machine::{Action, Event, Instant, Level, Now, Out};
+use session::Awaited;
 use session::event_log::Entry;
 
 /// Membership.
@@ -92,6 +94,9 @@ impl Node {
             self.lossless.change_mode(ModeChange::Undeclare);
             self.manager.stop(out);
             self.abandon_changes(out);
+            for (conn, reply) in self.libraries.abandon() {
+                self.sessions.reply_deferred(conn, Awaited::Settings, &reply, out);
+            }
             self.disconnect_proxy_clients(out);
             return self.proxy_route.close(out);
         }
@@ -274,11 +279,14 @@ impl Node {
         }
         self.apply_settings(now, out);
         self.follow_hash_seed();
-        let (own, cluster) = (self.own_report(now), self.cluster_nodes());
+        let (mut own, cluster) = (self.own_report(now), self.cluster_nodes());
+        self.hand_over_users(&mut own, now, out);
+        self.advance_libraries(&own, now, out);
         let others = self.member_addresses(&cluster, now.mono);
         let is_isolated = self.is_isolated(now.mono);
         let wants_pop_hold = self.shutdown.pop_hold_deadline().is_some();
         let is_urgent = self.changes.needs_reports()
+            || self.libraries.has_clients()
             || self.verification.deadline().is_some()
             || self.shutdown.departure().is_some()
             || wants_pop_hold;
@@ -288,6 +296,7 @@ impl Node {
             cluster: &cluster,
             others: &others,
             is_isolated,
+            has_library_update: self.libraries.is_pending(),
             settings,
             is_urgent,
             wants_pop_hold,

@@ -27,7 +27,7 @@ impl Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
             acl, certificates, lossless, held, witness, slot_import, slot_pause, replays,
-            changes, verification, proxy_route, isolation,
+            changes, verification, proxy_route, isolation, libraries,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _, reply_table: _, retirements: _,
             // These store no client's connection.
@@ -37,7 +37,7 @@ impl Node {
             failover: _, recovery: _, rescue: _, command_logs: _,
             slot_stats: _, event_log: _, slot_jobs: _, slot_markers: _, slot_export: _,
             slot_claims: _, role: _, manager: _, member: _, shared: _, provisional: _, reliance: _,
-            trust_code: _, set_aside_files: _,
+            trust_code: _, set_aside_files: _, user_handover: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -63,6 +63,7 @@ impl Node {
         monitors.forget(conn);
         replays.forget(conn);
         changes.forget(conn);
+        libraries.forget(conn);
         verification.forget(conn);
         proxy_route.forget(conn);
         files.forget(conn);
@@ -95,6 +96,8 @@ impl Node {
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
             statistics: _, certificates: _, event_log: _, held: _, slot_export: _, slot_import: _,
             slot_claims: _, slot_pause: _, reply_table: _, retirements: _, isolation: _,
+            // Their timeouts are checked whenever the manager polls.
+            libraries: _, user_handover: _,
             // These have no timeout.
             run_id: _, random: _, started: _, metrics: _, turn_began: _, specs: _,
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,

@@ -1,7 +1,7 @@
 //! The clients that wait for changes of the settings. Those that wait together share one version.
 
 use super::SharedSettings;
-use super::edit::{Edit, error};
+use super::edit::{Edit, error, load_error};
 use crate::config::Config;
 use deployment::{Entry, Key, Progress, Proposal, Quorum, Settings, Version, escape};
 use machine::{ConnId, Instant};
@@ -12,7 +12,8 @@ type Answer = (Option<ConnId>, Vec<u8>);
 /// The edits that are not confirmed yet.
 #[derive(Default)]
 pub(crate) struct Changes {
-    queued: Vec<(ConnId, Edit)>,
+    /// Each edit, and its client unless that has disconnected or this server has made the edit.
+    queued: Vec<(Option<ConnId>, Edit)>,
     proposal: Option<Proposal>,
     /// The replies to the edits that the proposal has written.
     written: Vec<Answer>,
@@ -26,23 +27,30 @@ fn text_len((key, entry): &(Key, Option<Entry>)) -> usize {
     entry.as_ref().map_or(0, |entry| 100 + escape(key.name()).len() + value(entry))
 }
 
+/// The reply to an edit that is not written.
+fn refusal(edit: &Edit, reply: Vec<u8>) -> Vec<u8> {
+    if edit.is_applied_here() { load_error(&reply) } else { reply }
+}
+
 impl Changes {
-    pub(crate) fn push(&mut self, conn: ConnId, edit: Edit) {
+    pub(crate) fn push(&mut self, conn: Option<ConnId>, edit: Edit) {
         self.queued.push((conn, edit));
     }
 
     /// A client has disconnected. An edit that is not written yet is discarded, or it could undo
     /// one that the client has sent over its next connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
-        self.queued.retain(|(own, _)| *own != conn);
-        for (own, _) in &mut self.written {
+        self.queued.retain(|(own, edit)| *own != Some(conn) || edit.is_applied_here());
+        let queued = self.queued.iter_mut().map(|(own, _)| own);
+        for own in queued.chain(self.written.iter_mut().map(|(own, _)| own)) {
             own.take_if(|own| *own == conn);
         }
     }
 
-    /// Whether this client's edit is written, and waits for its confirmation.
+    /// Whether this client's edit has taken effect on this server, and waits for its confirmation.
     pub(crate) fn has_written(&self, conn: ConnId) -> bool {
         self.written.iter().any(|(own, _)| *own == Some(conn))
+            || self.queued.iter().any(|(own, edit)| *own == Some(conn) && edit.is_applied_here())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -89,9 +97,9 @@ impl Changes {
     /// Ends the proposal with an error, which the queued edits get too if `includes_queued`.
     pub(crate) fn fail(&mut self, why: &str, includes_queued: bool) -> Vec<Answer> {
         self.proposal = None;
-        let queued = self.queued.extract_if(.., |_| includes_queued).map(|(conn, _)| Some(conn));
-        let clients = self.written.drain(..).map(|(conn, _)| conn).chain(queued);
-        clients.map(|conn| (conn, error(why))).collect()
+        let queued = self.queued.extract_if(.., |_| includes_queued);
+        let queued = queued.map(|(conn, edit)| (conn, refusal(&edit, error(why))));
+        self.written.drain(..).map(|(conn, _)| (conn, error(why))).chain(queued).collect()
     }
 
     /// Writes the edits that another server's change has overtaken. If that change has set the same
@@ -139,9 +147,9 @@ impl Changes {
                     (config, revokes_access) =
                         (edited.config, revokes_access || edited.revokes_access);
                     updates.extend(edited.updates);
-                    self.written.push((Some(conn), edited.reply));
+                    self.written.push((conn, edited.reply));
                 }
-                Err(reply) => refused.push((Some(conn), reply)),
+                Err(reply) => refused.push((conn, refusal(&edit, reply))),
             }
         }
         self.proposal.take_if(|_| self.written.is_empty());

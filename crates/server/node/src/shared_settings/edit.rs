@@ -1,6 +1,6 @@
 //! A client's command that changes the settings, and the entries that follow from it.
 
-use super::{SharedSettings, logins, restore_value, value_of};
+use super::{SharedSettings, logins, restore_value, set_value, value_of};
 use crate::config::{self, Change, Config};
 use deployment::{Entry, Key, Quorum, Version};
 use session::acl::{DEFAULT_USER, FollowUp, change_users};
@@ -15,6 +15,17 @@ pub(crate) enum Edit {
     Users(CommandId, Vec<Vec<u8>>),
     /// DEPLOYMENT SETTINGS DROP. `None`: all.
     Drop(Option<Vec<Key>>),
+    /// Gives all servers these users, as this server has them already.
+    Share(Vec<LocalUser>),
+}
+
+/// A user that this server has taken from its files, or that ACL LOAD has deleted.
+pub(crate) struct LocalUser {
+    pub(super) key: Key,
+    /// The rules that the other servers may still have.
+    pub(super) previous: Option<Vec<u8>>,
+    /// See [`Entry::replaced`]. This server's files may have changed since.
+    pub(super) replaced: u64,
 }
 
 /// The result of an edit.
@@ -32,6 +43,16 @@ pub(super) fn error(text: &str) -> Vec<u8> {
     let mut encoded = Vec::new();
     Reply::new(&mut encoded, Protocol::Resp2).error(text);
     encoded
+}
+
+/// The error reply to an ACL LOAD whose users have not become settings, for the reason in `reply`.
+pub(super) fn load_error(reply: &[u8]) -> Vec<u8> {
+    let reason = String::from_utf8_lossy(reply.trim_ascii_end());
+    error(&format!(
+        "ERR This server has loaded the file, but the others may keep their users. Run ACL LOAD \
+         on each of them. ({})",
+        reason.trim_start_matches("-ERR ")
+    ))
 }
 
 /// Whether a user's rules change in any other way than by gaining passwords.
@@ -76,6 +97,15 @@ impl Edit {
         }))
     }
 
+    /// Whether it has taken effect on this server, whatever becomes of it on the others.
+    pub(super) fn is_applied_here(&self) -> bool {
+        matches!(self, Edit::Share(_))
+    }
+
+    fn local_users(&self) -> &[LocalUser] {
+        if let Edit::Share(users) = self { users } else { &[] }
+    }
+
     /// Changes `config`, and returns the keys that the edit sets or drops, and its reply.
     fn run(
         &self,
@@ -110,6 +140,10 @@ impl Edit {
                 reply.integer(keys.len() as i64);
                 keys
             }
+            Edit::Share(users) => {
+                reply.ok();
+                users.iter().map(|user| user.key.clone()).collect()
+            }
         };
         Ok((keys, encoded))
     }
@@ -131,6 +165,12 @@ impl Edit {
     ) -> Result<Edited, Vec<u8>> {
         let mut config = before.clone();
         let (keys, reply) = self.run(shared, &mut config)?;
+        let mut before = before.clone();
+        for user in self.local_users() {
+            // These rules have been valid before.
+            let _ = set_value(&mut before, &user.key, user.previous.as_deref());
+        }
+        let before = &before;
         let is_revoked = |key: &&Key| {
             matches!(key, Key::User(_))
                 && is_revocation(value_of(before, key), value_of(&config, key))
@@ -141,7 +181,12 @@ impl Edit {
         let revokes_access = !revoked.is_empty();
         let update = |key: Key| {
             let is_set = !matches!(self, Edit::Drop(_));
-            let entry = is_set.then(|| shared.new_entry(&key, value_of(&config, &key), version));
+            let mut entry =
+                is_set.then(|| shared.new_entry(&key, value_of(&config, &key), version));
+            let local = self.local_users().iter().find(|user| user.key == key);
+            if let Some((entry, user)) = entry.as_mut().zip(local) {
+                entry.replaced = user.replaced;
+            }
             (key, entry)
         };
         let updates = keys.into_iter().map(update).collect();

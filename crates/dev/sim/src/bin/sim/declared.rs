@@ -3,7 +3,7 @@
 //! Servers are replaced, restarted at other addresses and scaled, under faults and with stale DNS.
 //! A second deployment of the same name takes addresses that the first has given up. The history
 //! must be linearizable throughout, the two must never mix, and each event must end in the
-//! declared state. No confirmed change of a user or a directive may be undone.
+//! declared state. No confirmed change of a user, a directive or a library may be undone.
 //! `--operator` adds lost majorities, their recovery, and an operator's mistakes.
 //! `--sick-hosts` bounds the time without writes while a disk or a link works badly, and then
 //! damages a file and takes the memory of a host.
@@ -14,6 +14,7 @@ mod client;
 mod console;
 mod events;
 mod exactly_once;
+mod libraries;
 mod lost_majority;
 mod mistakes;
 mod plan;

@@ -2,7 +2,7 @@
 
 use crate::hash_seed;
 use crate::node::Node;
-use crate::shared_settings::Applied;
+use crate::shared_settings::{Applied, Edit, UserHandover};
 use deployment::{ClusterNode, Key, Report, Settings};
 use machine::{ConnId, Level, Now, Out};
 use session::event_log::Entry;
@@ -20,6 +20,12 @@ impl Node {
             && self.shared.get().hash_seed().is_some()
             && !self.has_older_peers()
             && !self.manager.announced(now.mono).is_some_and(is_older)
+    }
+
+    /// Whether a change on the client port stays on this server. An operator who repairs a server
+    /// without its peers cannot wait for a majority.
+    pub(crate) fn is_on_its_own(&self) -> bool {
+        self.verification.is_trusted() || self.is_own_witness()
     }
 
     /// See [`Report::has_older_peers`].
@@ -116,6 +122,24 @@ impl Node {
             self.event_log.record(entry);
         }
         self.save_history(now, out);
+    }
+
+    /// Turns this server's users into settings if a new server has none.
+    pub(super) fn hand_over_users(&mut self, own: &mut Report, now: Now, out: &mut Out) {
+        if self.shared.unshared_users(&self.config).next().is_none() {
+            self.user_handover = UserHandover::default();
+            return;
+        }
+        let peers = self.manager.reports().map(|(_, peer)| peer);
+        let is_due =
+            self.user_handover.is_due(own, self.manager.announced(now.mono), peers, now.mono);
+        if is_due && self.shares_settings(now) {
+            let text = "Sharing this server's users as settings, because a new server has none";
+            out.log(Level::Notice, format_args!("{text}"));
+            self.changes
+                .push(None, Edit::Share(self.shared.unshared_users(&self.config).collect()));
+        }
+        own.is_sharing_users = self.user_handover.is_first_attempt() && !self.changes.is_empty();
     }
 
     /// Advances the changes that clients wait for.

@@ -1,14 +1,17 @@
 //! The target of an atomic slot migration: applies the copy, takes the slots and claims them.
 
 use crate::clustering::common_slot;
+use crate::flows::deployment::libraries;
 use crate::node::Node;
 use crate::replica::{CommandEnd, CommandSink};
 use crate::replication_stream::Change;
+use crate::shared_libraries::differences;
 use crate::slot_jobs::{ClaimStep, JobEnd, Offer, Operation, SlotImport};
 use authority::access::Operation::{LeadShard, MoveSlots, WriteMarker};
 use authority::commit::migration::Outcome;
 use cluster::Topology;
 use cluster::markers::{Job, Marker};
+use deployment::LibraryScope;
 use machine::{ConnId, Level, Now, Out};
 use std::sync::Arc;
 use store::effects::EffectsSummary;
@@ -147,7 +150,7 @@ impl Node {
     }
 
     /// The error for a client's write, if this node cannot save or replicate it.
-    fn write_error(&self) -> Option<String> {
+    pub(crate) fn write_error(&self) -> Option<String> {
         let reasons = self.reasons();
         if reasons.too_few_replicas {
             return Some("NOREPLICAS Not enough good replicas to write.".into());
@@ -322,7 +325,9 @@ impl Node {
         }
         if let Some(mut import) = self.slot_import.take_if(|import| import.is_granted()) {
             import.detach("+TAKEN", out);
-            self.import_libraries(import.libraries().unwrap_or_default());
+            if let Some(texts) = import.libraries() {
+                self.import_libraries(texts);
+            }
             self.take_slots(import.job().clone(), now, out);
         } else if self.slot_import.is_none() {
             self.end_abandoned_import(now, out);
@@ -383,18 +388,13 @@ impl Node {
 
 /// Taking and claiming the slots.
 impl Node {
-    /// Loads the source's function libraries that this shard lacks, so that FCALL works on the new
-    /// slots. A shard that is serving has got each change too, so its own code stays.
+    /// Gives a shard without slots the source's function libraries. A shard that is serving gets
+    /// each change itself, and may have a later one than the source has sent.
     fn import_libraries(&mut self, texts: &[Vec<u8>]) {
-        let is_serving = !self.own_slots().is_empty();
-        for text in texts {
-            let libraries = &mut self.data.keyspace.functions;
-            let name = store::functions::name(text);
-            if libraries.get(&name).is_some_and(|own| is_serving || own[..] == text[..]) {
-                continue;
-            }
-            libraries.put(text);
-            self.data.effects.command(1, &[b"FUNCTION", b"LOAD", b"REPLACE", text]);
+        if self.own_slots().is_empty() {
+            let own = &mut self.data.keyspace.functions;
+            let changes = differences(own, &LibraryScope::All, texts);
+            libraries::apply(changes, own, &mut self.data.effects);
             self.commit(0, &[], &[]);
         }
     }

@@ -2,6 +2,7 @@
 
 use super::client::{PodClient, Progress};
 use super::exactly_once::{CountingClient, Observations, PROXY_HOST};
+use super::libraries::LibraryClient;
 use super::plan::Plan;
 use super::settings::{Ledger, SettingsClient};
 use super::subscriber::NewsSubscriber;
@@ -362,6 +363,12 @@ impl Site {
                 makes_changes,
                 task: None,
             };
+            pod.clients.push(client::start(world, pod.host, client));
+        }
+        if set == 0 && is_cluster {
+            let (ledger, is_given_up) = (Rc::clone(ledger), Rc::clone(&pod.is_given_up));
+            let client =
+                LibraryClient { ledger, is_given_up, server: number, port: PORT, task: None };
             pod.clients.push(client::start(world, pod.host, client));
         }
         if set == 0 && (!is_cluster || self.plan.has_cluster_proxies) {

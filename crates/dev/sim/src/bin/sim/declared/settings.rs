@@ -38,6 +38,8 @@ pub(super) struct Ledger {
     confirmed: BTreeMap<Setting, Vec<u64>>,
     /// The setting of each value that was not confirmed, and so may take effect at any time.
     unconfirmed: BTreeMap<u64, Setting>,
+    /// The last confirmed value in the function library of each server's client.
+    pub(super) libraries: BTreeMap<usize, u64>,
     last_value: u64,
     /// A recovery may lose changes with the servers that it gives up.
     is_suspended: bool,
@@ -52,7 +54,23 @@ impl Ledger {
 
     /// Promises nothing until [`Ledger::resume`].
     pub(super) fn suspend(&mut self) {
-        (self.is_suspended, self.confirmed) = (true, BTreeMap::new());
+        self.is_suspended = true;
+        self.confirmed.clear();
+        self.libraries.clear();
+    }
+
+    pub(super) fn is_suspended(&self) -> bool {
+        self.is_suspended
+    }
+
+    pub(super) fn record_violation(&mut self, text: String) {
+        self.violation = Some(text);
+    }
+
+    /// A value that is larger than all earlier ones.
+    pub(super) fn next_value(&mut self) -> u64 {
+        self.last_value += 1;
+        1000 + self.last_value
     }
 
     pub(super) fn resume(&mut self) {
@@ -143,8 +161,7 @@ impl SettingsClient {
 
     fn change(&self, conn: &mut Connection<'_>) -> Task {
         let mut ledger = self.ledger.borrow_mut();
-        ledger.last_value += 1;
-        let (value, user) = (1000 + ledger.last_value, self.server);
+        let (value, user) = (ledger.next_value(), self.server);
         // A cluster's proxy is not part of this simulation.
         conn.send("DEPLOYMENT PROXIED");
         // Before the servers share their settings, the change would be a local one.

@@ -1,0 +1,106 @@
+//! Clients that replace function libraries on the client ports of a cluster, and call them on any
+//! shard.
+//!
+//! The client on each host has a library of its own, whose function returns a growing number.
+
+use super::settings::Ledger;
+use crate::client::{Client, Connection};
+use machine::Span;
+use std::cell::{Cell, RefCell};
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+use wire::value::Value;
+
+const PERIOD: Span = Span::secs(2);
+/// Longer than a server waits for the other shards.
+const TIMEOUT: Span = Span::secs(8);
+
+/// What a connection is for.
+#[derive(Clone, Copy)]
+pub(super) enum Task {
+    Load { value: u64 },
+    Call { library: usize, confirmed: u64 },
+}
+
+/// Opens a connection to the client port of its host for each command.
+#[derive(Clone)]
+pub(super) struct LibraryClient {
+    pub(super) ledger: Rc<RefCell<Ledger>>,
+    pub(super) is_given_up: Rc<Cell<bool>>,
+    pub(super) server: usize,
+    pub(super) port: u16,
+    pub(super) task: Option<Task>,
+}
+
+impl LibraryClient {
+    fn rest(&mut self, conn: &mut Connection<'_>) {
+        self.task = None;
+        conn.close();
+        conn.rest(PERIOD);
+    }
+
+    fn has_promises(&self) -> bool {
+        !self.is_given_up.get() && !self.ledger.borrow().is_suspended()
+    }
+
+    fn load(&self, conn: &mut Connection<'_>) -> Task {
+        let (value, own) = (self.ledger.borrow_mut().next_value(), self.server);
+        let text = format!(
+            "#!lua name=l{own}\nredis.register_function('f{own}', function() return {value} end)"
+        );
+        conn.send_arguments(&["FUNCTION", "LOAD", "REPLACE", &text]);
+        Task::Load { value }
+    }
+}
+
+impl Client for LibraryClient {
+    fn on_wake(&mut self, conn: &mut Connection<'_>) {
+        if !self.has_promises() {
+            return self.rest(conn);
+        }
+        self.task = None;
+        conn.connect_to((Ipv4Addr::LOCALHOST, self.port).into());
+        conn.wake_in(TIMEOUT);
+    }
+
+    fn on_connect(&mut self, conn: &mut Connection<'_>) {
+        let confirmed = Vec::from_iter(self.ledger.borrow().libraries.clone());
+        self.task = Some(if confirmed.is_empty() || conn.rng.one_in(6) {
+            self.load(conn)
+        } else {
+            let (library, confirmed) = conn.rng.pick(&confirmed);
+            let key = conn.rng.between(0, 1000);
+            conn.send(&format!("FCALL f{library} 1 key{key}"));
+            Task::Call { library, confirmed }
+        });
+    }
+
+    fn on_disconnect(&mut self, conn: &mut Connection<'_>) {
+        self.rest(conn);
+    }
+
+    /// Invariant: no shard runs older code than the last that was confirmed.
+    fn on_reply(&mut self, reply: &Value, conn: &mut Connection<'_>) {
+        conn.answered();
+        let (task, server) = (self.task.filter(|_| self.has_promises()), self.server);
+        match (task, reply) {
+            (Some(Task::Load { value }), Value::Bulk(_)) => {
+                self.ledger.borrow_mut().libraries.insert(server, value);
+            }
+            (Some(Task::Call { library, confirmed }), _) => {
+                let is_outdated = match reply {
+                    Value::Integer(value) => value.unsigned_abs() < confirmed,
+                    Value::Error(text) => text.starts_with(b"ERR Function not found"),
+                    _ => true,
+                };
+                if is_outdated {
+                    self.ledger.borrow_mut().record_violation(format!(
+                        "server {server} lacks version {confirmed} of the library l{library}"
+                    ));
+                }
+            }
+            _ => {}
+        }
+        self.rest(conn);
+    }
+}

@@ -1,0 +1,118 @@
+//! Applies a FUNCTION command on a client port to all shards of a self-managing cluster.
+
+use crate::clustering::ClusterState;
+use crate::node::Node;
+use crate::request::RequestContext;
+use crate::shared_libraries::Differences;
+use authority::access::Operation;
+use cluster::topology::UNASSIGNED;
+use deployment::{LibraryScope, LibraryUpdate, Report, Slots};
+use machine::{Now, Out};
+use session::{Awaited, Session};
+use store::effects::Effects;
+use store::functions::Functions;
+
+/// Applies the differences, and records the commands that replicate them.
+pub(crate) fn apply(changes: Differences<'_>, libraries: &mut Functions, effects: &mut Effects) {
+    // A function may move from one library to another, so the deletions come first.
+    for name in changes.keys().filter(|name| libraries.remove(name)) {
+        effects.command(1, &[b"FUNCTION", b"DELETE", name]);
+    }
+    for text in changes.into_values().flatten() {
+        libraries.put(text);
+        effects.command(1, &[b"FUNCTION", b"LOAD", b"REPLACE", text]);
+    }
+}
+
+/// The sender.
+impl Node {
+    /// Sends a client's change to the other shards. The client's reply, which begins at
+    /// `reply_start`, waits for them.
+    pub(crate) fn share_libraries(
+        &mut self,
+        scope: LibraryScope,
+        reply_start: usize,
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) {
+        self.libraries.on_command(&scope);
+        // If the command has only repeated another shard's change, that may not be committed yet.
+        self.held.await_all_writes(session);
+        // A proxy sends the command to all primaries itself, over connections that its other
+        // clients use too.
+        if session.modes.is_relayed || session.resumable.is_some() {
+            return;
+        }
+        self.libraries.distribute(scope, self.random.number());
+        self.manager.wake();
+        if session.transaction.running.is_none() {
+            session.waiting.begin(Awaited::Settings);
+            self.libraries.hold(session.conn, cx.buffer.split_off(reply_start), cx.now.mono);
+        }
+    }
+
+    /// Sends the updates that are due, and answers the clients.
+    pub(super) fn advance_libraries(&mut self, own: &Report, now: Now, out: &mut Out) {
+        if !self.libraries.is_pending() {
+            return;
+        }
+        let topology = self.clustering.as_ref().and_then(ClusterState::topology);
+        let is_owner = self.is_member() && self.role.is_primary() && !own.slots.is_empty();
+        let replies = match topology.filter(|_| is_owner) {
+            Some(topology) => {
+                let owners = (0..).zip(topology.owners.iter());
+                let assigned = owners.filter(|(_, owner)| **owner != UNASSIGNED);
+                let assigned: Slots = assigned.map(|(slot, _)| slot).collect();
+                if self.may(Operation::MoveSlots(now.mono)) {
+                    let open = own.slots.iter().filter(|slot| !self.slot_pause.is_closed(*slot));
+                    let own = Report { slots: open.collect(), ..own.clone() };
+                    let (manager, texts) = (&mut self.manager, &self.data.keyspace.functions);
+                    let nonce = self.random.number();
+                    self.libraries.send_updates(manager, &own, texts, nonce, now.mono, out);
+                }
+                self.libraries.take_replies(&assigned, now.mono)
+            }
+            None => self.libraries.abandon(),
+        };
+        for (conn, reply) in replies {
+            self.sessions.reply_deferred(conn, Awaited::Settings, &reply, out);
+        }
+    }
+}
+
+/// The recipient.
+impl Node {
+    /// Applies the update of another shard.
+    ///
+    /// # Errors
+    /// Why the sender has to repeat it.
+    pub(crate) fn update_libraries(
+        &mut self,
+        update: &LibraryUpdate,
+        session: &mut Session,
+        now: Now,
+    ) -> Result<(), &'static str> {
+        let topology = self.clustering.as_ref().and_then(ClusterState::topology);
+        // The target of a migration has got the libraries before the slots were closed.
+        let is_served = |slot| {
+            topology.is_some_and(|topology| topology.is_mine(slot))
+                && !self.slot_pause.is_closed(slot)
+        };
+        if !update.slots.iter().all(is_served)
+            || !self.may(Operation::MoveSlots(now.mono))
+            || self.write_error().is_some()
+        {
+            return Err("ERR This server does not accept writes for those slots");
+        }
+        let libraries = &mut self.data.keyspace.functions;
+        let changes = self.libraries.accept(update, libraries);
+        apply(
+            changes.ok_or("ERR This server has a later update")?,
+            libraries,
+            &mut self.data.effects,
+        );
+        // An earlier attempt may have made the change, and may not be committed yet.
+        self.held.await_all_writes(session);
+        Ok(())
+    }
+}
