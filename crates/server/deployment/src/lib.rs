@@ -40,6 +40,7 @@ pub use comparison::Verdict;
 pub use declaration::{Declaration, Shape, check_name, parse_peers};
 pub use departure::{Need, Reliance};
 pub use libraries::{LibraryDistribution, LibraryScope, LibraryUpdate};
+pub use link::transfer_time;
 pub use manager::{Announcement, Manager, Situation, State, Status};
 pub use observation::ClusterNode;
 pub use order::{ORDER_LIFETIME, Order};

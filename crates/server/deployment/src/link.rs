@@ -14,13 +14,18 @@ use wire::value::{Value, decode};
 const TIMEOUT: Span = Span::secs(1);
 /// How long an order may take. Some wait for the disk.
 const ORDER_TIMEOUT: Span = Span::secs(5);
-/// A large request gets the additional time that it takes at this rate.
+/// The slowest rate at which a peer is expected to take a request.
 const MIN_BYTES_PER_MS: u64 = 1000;
 /// The longest reply. The settings have at most half of this.
 const MAX_REPLY: usize = 1 << 20;
 /// The remedies for rejected credentials.
 const REJECTION_REMEDY: &str = "Use the same requirepass on all servers, or set masteruser and \
                                 masterauth. If either server has been replaced, stop that one";
+
+/// The additional time that a request of this size may take.
+pub fn transfer_time(len: usize) -> Span {
+    Span::millis(len as u64 / MIN_BYTES_PER_MS)
+}
 
 /// How a request has ended. An error completes a sentence that begins with the address.
 pub(crate) enum Outcome {
@@ -146,7 +151,7 @@ impl Link {
             let mut bytes = Vec::new();
             encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
             let timeout = if purpose == Purpose::Order { ORDER_TIMEOUT } else { TIMEOUT };
-            let deadline = now + timeout + Span::millis(bytes.len() as u64 / MIN_BYTES_PER_MS);
+            let deadline = now + timeout + transfer_time(bytes.len());
             self.request =
                 Some(Request { bytes, comparison: None, awaits_auth: false, purpose, deadline });
             self.flush(out);

@@ -65,9 +65,10 @@ impl SharedLibraries {
         self.last_failure = None;
     }
 
-    /// Keeps a client's reply until they have it.
-    pub(crate) fn hold(&mut self, conn: ConnId, reply: Vec<u8>, now: Instant) {
-        self.clients.push(WaitingClient { conn, reply, deadline: now + TIMEOUT });
+    /// Keeps a client's reply until they have it. `len` is the size of the changed libraries.
+    pub(crate) fn hold(&mut self, conn: ConnId, reply: Vec<u8>, len: usize, now: Instant) {
+        let deadline = now + TIMEOUT + deployment::transfer_time(len);
+        self.clients.push(WaitingClient { conn, reply, deadline });
     }
 
     pub(crate) fn forget(&mut self, conn: ConnId) {
@@ -125,8 +126,8 @@ impl SharedLibraries {
         let text = || {
             format!(
                 "ERR This shard has the change, but the owners of {} slots have not confirmed it. \
-                 {why}. This server keeps sending the change. If it fails first, repeat the \
-                 command with REPLACE",
+                 {why}. This server keeps sending the change. If it fails first, send the \
+                 command to every primary",
                 missing.len()
             )
         };
@@ -137,7 +138,7 @@ impl SharedLibraries {
     pub(crate) fn abandon(&mut self) -> Vec<(ConnId, Vec<u8>)> {
         self.distribution.abandon();
         let text = "ERR This server has lost its slots, and only some shards may have the change. \
-                    Repeat the command with REPLACE on a primary";
+                    Send the command to every primary";
         self.clients.drain(..).map(|client| (client.conn, error(text))).collect()
     }
 }

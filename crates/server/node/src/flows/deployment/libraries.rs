@@ -43,11 +43,13 @@ impl Node {
         if session.modes.is_relayed || session.resumable.is_some() {
             return;
         }
+        let changed = self.data.keyspace.functions.iter().filter(|(name, _)| scope.contains(name));
+        let len = changed.map(|(_, text)| text.len()).sum();
         self.libraries.distribute(scope, self.random.number());
         self.manager.wake();
         if session.transaction.running.is_none() {
             session.waiting.begin(Awaited::Settings);
-            self.libraries.hold(session.conn, cx.buffer.split_off(reply_start), cx.now.mono);
+            self.libraries.hold(session.conn, cx.buffer.split_off(reply_start), len, cx.now.mono);
         }
     }
 
