@@ -6,6 +6,7 @@
 mod bench;
 mod conformance;
 mod docs;
+mod scripts;
 mod test;
 mod tidy;
 
@@ -28,6 +29,8 @@ enum Task {
     Conformance(conformance::Options),
     /// Regenerate docs/reference/configuration.md
     Docs,
+    /// Lint the shell and Python scripts, and check the types of the Python ones
+    Scripts,
     /// Run all checks that a change must pass, stopping at the first failure
     Test,
     /// Check crate dependencies, size limits, banned code and documentation links
@@ -39,6 +42,7 @@ fn main() -> ExitCode {
         Task::Bench(options) => bench::run(&options),
         Task::Conformance(options) => conformance::run(&options),
         Task::Docs => docs::run(),
+        Task::Scripts => scripts::run(),
         Task::Test => test::run(),
         Task::Tidy(options) => tidy::run(&options),
     };

@@ -142,6 +142,7 @@ fn steps() -> Result<Vec<Step>> {
     Ok(vec![
         Step::cargo("format", 2, "fmt --all --check"),
         Step::new("tidy", 2, &xtask, "tidy"),
+        Step::new("scripts", 10, &xtask, "scripts"),
         Step::cargo("clippy", 20, "clippy --workspace --all-targets -- -D warnings"),
         // `--all-targets` leaves out the tests that `cargo test` does not run.
         Step::cargo("clippy on the other tests", 20, "clippy --workspace --test * -- -D warnings"),

@@ -77,7 +77,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 /// Reads all text files that Git tracks or does not ignore.
-fn sources() -> Result<Vec<Source>> {
+pub(crate) fn sources() -> Result<Vec<Source>> {
     let root = testkit::tree::root();
     let arguments = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
     let list = testkit::checked_output(Command::new("git").args(arguments).current_dir(&root))?;
