@@ -1,6 +1,6 @@
 //! "Did you mean" suggestions for misspelt directives and values.
 
-use super::{find, names};
+use super::lookup::{find, names};
 
 /// Suggests a correction for a rejected line.
 pub(super) fn hint(name: &str, words: &[&[u8]]) -> Option<String> {
