@@ -47,6 +47,18 @@ fn a_replica_connects_only_to_a_primary_with_an_expected_name() {
 }
 
 #[test]
+fn config_set_changes_the_expected_names() {
+    let primary = with_tls(&[]).start();
+    let mut replica = with_tls(&[]).start();
+    let mut client = replica.client();
+    client.ok("CONFIG SET tls-expected-peer-name db.example.com");
+    client.ok(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
+    replica.process.wait_for_log("none of the names in tls-expected-peer-name").expect("an error");
+    client.ok("CONFIG SET tls-expected-peer-name localhost");
+    client.wait_for_info("master_link_status", "up");
+}
+
+#[test]
 fn the_cluster_bus_accepts_only_nodes_with_an_expected_name() {
     let node = |names: &str| {
         let arguments = ["--tls-expected-peer-name", names, "--loglevel", "verbose"];

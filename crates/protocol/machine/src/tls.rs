@@ -14,6 +14,9 @@ pub struct TlsSettings {
     pub ca_cert_file: String,
     /// `tls-ca-cert-dir`.
     pub ca_cert_dir: String,
+    /// `tls-expected-peer-name`: names that are separated by spaces. Unless it is empty, each
+    /// server to which the process connects must have a certificate for one of these names.
+    pub peer_names: String,
     /// `tls-auth-clients`.
     pub auth_clients: ClientAuth,
     /// `tls-protocols`, such as `TLSv1.2 TLSv1.3`.
@@ -38,6 +41,7 @@ impl Default for TlsSettings {
             server: TlsIdentity::default(),
             client: TlsIdentity::default(),
             ca_cert_file: String::new(),
+            peer_names: String::new(),
             ca_cert_dir: String::new(),
             auth_clients: ClientAuth::Yes,
             protocols: String::new(),

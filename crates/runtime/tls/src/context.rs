@@ -17,8 +17,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 #[derive(Clone, Default)]
 pub struct Context {
     configs: Arc<Mutex<Configs>>,
-    /// The check of other servers.
-    peer_names: NameCheck,
     /// Its listeners are for other servers, and not for clients.
     is_cluster_bus: bool,
 }
@@ -32,15 +30,8 @@ struct Configs {
 }
 
 impl Context {
-    /// A context for the value of `tls-expected-peer-name`. Unless that is empty, each server to
-    /// which the process connects must have a certificate for one of its names.
-    pub fn expecting(peer_names: &str) -> Self {
-        let names = Vec::from_iter(peer_names.split_whitespace().map(String::from));
-        let peer_names = if names.is_empty() { NameCheck::None } else { NameCheck::OneOf(names) };
-        Context { peer_names, ..Context::default() }
-    }
-
-    /// The same context, which also expects those names on the connections that it accepts.
+    /// The same context, which also checks `tls-expected-peer-name` on the connections that it
+    /// accepts.
     #[must_use]
     pub fn for_cluster_bus(self) -> Self {
         Context { is_cluster_bus: true, ..self }
@@ -72,8 +63,10 @@ impl Context {
             ClientAuth::No => None,
             auth => Some(Verifier::new(trusted.clone(), auth == ClientAuth::Yes)),
         })?;
-        let of_peers = || Verifier::new(trusted.clone(), true).with_names(self.peer_names.clone());
-        let bus = match self.peer_names {
+        let names = Vec::from_iter(settings.peer_names.split_whitespace().map(String::from));
+        let peer_names = if names.is_empty() { NameCheck::None } else { NameCheck::OneOf(names) };
+        let of_peers = || Verifier::new(trusted.clone(), true).with_names(peer_names.clone());
+        let bus = match peer_names {
             NameCheck::None => for_clients.clone(),
             _ => accepting(Some(of_peers()))?,
         };

@@ -18,8 +18,6 @@ pub struct Tls {
     pub cluster: bool,
     /// `tls-auto-reload-interval`, in seconds; 0: off.
     pub reload_interval: u64,
-    /// `tls-expected-peer-name`: names that are separated by spaces.
-    pub expected_peer_names: String,
     /// The files, protocols and ciphers.
     pub(super) files: TlsSettings,
 }
@@ -76,7 +74,7 @@ impl Config {
         [(self.port, false), (self.tls.port, true)].into_iter().filter(|(port, _)| *port > 0)
     }
 
-    /// How the proxy at `cluster-proxy-port` uses TLS. It accepts plaintext only while the node
+    /// How the proxy at `proxy-port` uses TLS. It accepts plaintext only while the node
     /// does, so that it is no way around client certificates.
     pub fn proxy_transport(&self) -> connector::ProxyTransport {
         let tls_only = self.port == 0 && self.tls.port > 0;

@@ -57,9 +57,8 @@ pub(super) const ROWS: &[Directive] = &[
         "tls-expected-peer-name",
         Kind::Special(super::super::tls::peer_names),
         "",
-        slot!(tls.expected_peer_names),
+        slot!(tls.files.peer_names),
     )
-    .fixed()
     .hidden(),
     not_applicable(
         "vset-force-single-threaded-execution",
