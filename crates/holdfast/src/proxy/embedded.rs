@@ -33,7 +33,7 @@ pub(crate) fn reserve_files(
         config.admission.max_clients = left as u32;
         let text = format!(
             "maxclients has been reduced to {left} to leave {share} file descriptors for \
-             cluster-proxy-port. If you need higher maxclients increase 'ulimit -n'."
+             proxy-port. If you need higher maxclients increase 'ulimit -n'."
         );
         log(Level::Warning, &text);
     }
@@ -48,7 +48,7 @@ pub(crate) fn start(
     log: LogSink,
 ) -> Result<Address, String> {
     let (bound, read_port) = (addresses::bind_addresses(config), config.cluster.ports.proxy_read);
-    let mut ports = vec![(config.cluster.ports.proxy, "cluster-proxy-port")];
+    let mut ports = vec![(config.cluster.ports.proxy, "proxy-port")];
     ports.extend((read_port != 0).then_some((read_port, "proxy-read-port")));
     for &(port, directive) in &ports {
         for (ip, _) in bound.iter().filter(|(_, must)| *must) {

@@ -147,3 +147,11 @@ fn a_promoted_standby_stays_promoted_on_a_server_that_was_down() {
     set.servers[2].restart();
     expect(set.servers[2].port, "CONFIG GET standby", "standby no");
 }
+
+#[test]
+fn a_rewrite_keeps_the_name_of_the_proxy_port() {
+    let set = Deployment::start(3, "");
+    expect(set.first, "CONFIG REWRITE", "OK");
+    let text = std::fs::read_to_string(set.servers[0].config_file()).expect("a file");
+    assert!(text.contains(&format!("\nproxy-port {}\n", set.proxy(0))), "{text}");
+}

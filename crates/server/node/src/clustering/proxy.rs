@@ -1,4 +1,4 @@
-//! Keeps the proxy at `cluster-proxy-port` up to date with this node's settings and slot map.
+//! Keeps the proxy at `proxy-port` up to date with this node's settings and slot map.
 //!
 //! The proxy could send CLUSTER SLOTS, but that command may be renamed or disabled.
 

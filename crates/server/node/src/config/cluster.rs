@@ -54,7 +54,7 @@ pub struct Limits {
 pub struct Ports {
     /// `cluster-port`; 0: `port`, or with `tls-cluster` `tls-port`, + 10000.
     pub bus: u16,
-    /// `cluster-proxy-port`, which also serves a replica set; 0 disables it.
+    /// `proxy-port`, which also serves a replica set; 0 disables it.
     pub proxy: u16,
     /// `proxy-read-port`; 0 disables it.
     pub proxy_read: u16,

@@ -9,7 +9,6 @@ const DESCRIPTIONS: &str = include_str!("descriptions.txt");
 const HOLDFAST_ONLY: [&str; 24] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
-    "cluster-proxy-port",
     "deployment-host",
     "deployment-name",
     "deployment-paused",
@@ -27,6 +26,7 @@ const HOLDFAST_ONLY: [&str; 24] = [
     "metrics-port",
     "proxy-drain-timeout",
     "proxy-maintenance-address",
+    "proxy-port",
     "proxy-read-port",
     "rdb-format",
     "replica-accept-empty-primary",

@@ -69,9 +69,6 @@ pub(super) const ROWS: &[Directive] = &[
         "ip",
         slot!(cluster.announce.endpoint),
     ),
-    supported("cluster-proxy-port", Kind::Int(0, 65535), "0", slot!(cluster.ports.proxy))
-        .fixed()
-        .or("proxy-port"),
     supported("cluster-replica-no-failover", Kind::Bool, "no", slot!(cluster.replica_no_failover))
         .or("cluster-slave-no-failover"),
     supported(
@@ -87,4 +84,7 @@ pub(super) const ROWS: &[Directive] = &[
         "yes",
         slot!(cluster.require_full_coverage),
     ),
+    supported("proxy-port", Kind::Int(0, 65535), "0", slot!(cluster.ports.proxy))
+        .fixed()
+        .or("cluster-proxy-port"),
 ];
