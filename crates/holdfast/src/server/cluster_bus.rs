@@ -44,6 +44,10 @@ const PAUSE: Duration = Duration::from_millis(100);
 const PORT_TOO_HIGH: &str = "Redis port number too high. Cluster communication port is 10,000 port \
     numbers higher than your Redis port. Your Redis port number must be 55535 or less.";
 
+/// The bus port usually appears in no configuration file, so the error has to explain it.
+const PORT_IN_USE: &str = " The cluster bus uses the client port plus 10000, unless 'cluster-port' \
+    is set. Set 'cluster-port' to a free port.";
+
 /// Waits until the bus port is free. It is often in the ephemeral range, where an outgoing
 /// connection may hold it briefly. Runs before the node starts, so that the node does not report
 /// readiness and then fail.
@@ -63,7 +67,9 @@ pub(crate) fn await_port(
             Ok(_) => return Ok(()),
             Err(error) if left == 0 || error.kind() != ErrorKind::AddrInUse => {
                 let why = client::reason(&error);
-                let text = format!("Failed listening on port {port} (cluster): {why}, aborting.");
+                let advice = if error.kind() == ErrorKind::AddrInUse { PORT_IN_USE } else { "" };
+                let text =
+                    format!("Failed listening on port {port} (cluster): {why}, aborting.{advice}");
                 log(Level::Warning, &text);
                 return Err(text);
             }

@@ -116,6 +116,7 @@ fn a_server_that_cannot_listen_does_not_report_ready() {
     let retry = format!("Cluster bus port {port} is in use; retrying in 100 ms");
     assert!(out.contains(&retry), "{out}");
     assert!(out.contains(&format!("Failed listening on port {port} (cluster): ")), "{out}");
+    assert!(out.contains("Set 'cluster-port' to a free port"), "{out}");
     assert!(!out.contains("Ready"), "{out}");
 }
 
