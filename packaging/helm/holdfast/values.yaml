@@ -137,6 +137,9 @@ backup:
   serviceAccount: ""
   # Mounted at /backups, such as {persistentVolumeClaim: {claimName: backups}}.
   volume: {}
+  # The volume on which writes wait while the location is down, in persistence.storageClass. If this
+  # is empty or persistence is off, the writes wait in the pod, and are lost with it.
+  spoolSize: 8Gi
   # Instead of tools.resources.
   resources: {}
   # Public keys from age-keygen, which turn encryption on.

@@ -23,8 +23,12 @@ class Release:
         self.values = f"{DEFAULTS},auth.password=secret of {name},{values}"
         self.tls: list[str] = []
         self.volumes = [self.add_volume(pod) for pod in range(12)]
+        self.provision(f"{self.full_name}-backup-spool")
 
     def add_volume(self, pod: int) -> Path:
+        return self.provision(f"data-{self.full_name}-{pod}")
+
+    def provision(self, claim: str) -> Path:
         """Stands in for a provisioner of network volumes, and for fsGroup."""
         path = Path(tempfile.mkdtemp(dir="/opt"))
         path.chmod(0o777)
@@ -33,7 +37,7 @@ class Release:
             "accessModes": ["ReadWriteOnce"],
             "storageClassName": "test",
             "hostPath": {"path": str(path)},
-            "claimRef": {"namespace": "default", "name": f"data-{self.full_name}-{pod}"},
+            "claimRef": {"namespace": "default", "name": claim},
         }
         create("v1", "PersistentVolume", {"generateName": f"{self.name}-"}, spec=spec)
         return path

@@ -108,6 +108,23 @@ fn pods_need_several_nodes_and_only_clients_inside_the_cluster_are_sent_to_the_s
 }
 
 #[test]
+fn the_writes_that_wait_for_the_backup_location_outlast_the_pod() {
+    let mount = "{name: tmp, persistentVolumeClaim: {claimName: shop-holdfast-backup-spool}}";
+    for (values, claims) in [
+        ("dashboard.enabled=true,backup.rehearsal.schedule=@daily", 1),
+        ("backup.spoolSize=null", 1),
+        ("backup.spoolSize=", 0),
+        ("persistence.enabled=false", 0),
+    ] {
+        let text = render(&format!("backup.location=s3://b,{values}"));
+        assert!(text.contains("{name: tmp, mountPath: /var/tmp}"), "{values}");
+        for part in [mount, "kind: PersistentVolumeClaim"] {
+            assert_eq!(text.matches(part).count(), claims, "{values}: {part}");
+        }
+    }
+}
+
+#[test]
 fn openshift_assigns_the_ids() {
     let words = ["template", "shop", "--api-versions", "security.openshift.io/v1"];
     let text = helm(&words, EVERYTHING).assert_code(0).stdout;

@@ -31,6 +31,11 @@
 {{- end }}
 {{- end }}
 
+{{/* The size of the backup pod's volume, or nothing if that pod has none. */}}
+{{- define "holdfast.spoolSize" -}}
+{{- if .Values.persistence.enabled }}{{ dig "spoolSize" "8Gi" .Values.backup }}{{ end }}
+{{- end }}
+
 {{- define "holdfast.pods" -}}
 {{ max 3 (mul .Values.shards (add1 .Values.replicas)) }}
 {{- end }}

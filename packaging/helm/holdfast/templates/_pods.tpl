@@ -84,6 +84,9 @@ containers:
     resources: {{ with $backup.resources }}{{ toJson . }}{{ else }}{{ include "holdfast.toolResources" $root }}{{ end }}
     volumeMounts:
       - {name: tmp, mountPath: /tmp}
+      {{- if $backup }}
+      - {name: tmp, mountPath: /var/tmp}
+      {{- end }}
       {{- if $tls }}
       - {name: tls, mountPath: /tls}
       {{- end }}
@@ -91,7 +94,11 @@ containers:
       - {name: backups, mountPath: /backups}
       {{- end }}
 volumes:
+  {{- if and $backup (include "holdfast.spoolSize" $root) }}
+  - {name: tmp, persistentVolumeClaim: {claimName: {{ include "holdfast.name" $root }}-backup-spool}}
+  {{- else }}
   - {name: tmp, emptyDir: {}}
+  {{- end }}
   {{- if $tls }}
   - {name: tls, secret: {secretName: {{ $tls }}}}
   {{- end }}

@@ -22,10 +22,25 @@ spec:
       annotations:
         {{- include "holdfast.passwordChecksum" $ | nindent 8 }}
     spec:
-      # A pod that is stopped while the location is down first uploads the writes that wait in /tmp.
+      # A pod that is stopped while the location is down first uploads the writes that wait.
       terminationGracePeriodSeconds: 3600
       serviceAccountName: {{ .serviceAccount | quote }}
       {{- include "holdfast.tool" $tool | nindent 6 }}
+{{- with include "holdfast.spoolSize" $ }}
+---
+# The writes that wait for the location outlast the pod, and its successor uploads them.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ $name }}-spool
+  labels: {{ $labels }}
+spec:
+  accessModes: [ReadWriteOnce]
+  resources: {requests: {storage: {{ quote . }}}}
+  {{- with $.Values.persistence.storageClass }}
+  storageClassName: {{ quote . }}
+  {{- end }}
+{{- end }}
 ---
 # The ServiceMonitor finds it by these labels.
 apiVersion: v1

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use testkit::bucket::{Bucket, LOCATION};
-use testkit::{Outcome, Process, holdfast_command, ports, wait_until};
+use testkit::{Outcome, Process, holdfast_command, ports, until, wait_until};
 
 fn start() -> (Site, Arc<Bucket>) {
     let site = Site::new();
@@ -57,6 +57,27 @@ fn kill_during_outage(site: &Site, bucket: &Bucket, mut follower: Process) {
     });
     follower.kill();
     bucket.is_down.store(false, Relaxed);
+}
+
+#[test]
+fn without_tmpdir_the_writes_wait_in_a_directory_that_outlasts_a_reboot() {
+    let (site, bucket) = start();
+    let mut command = command(&bucket, &["create", "--follow", &at(site.source.port), LOCATION]);
+    command.env_remove("TMPDIR");
+    let mut follower = site.dir.spawn(command);
+    follower.wait_for_log("Saved").expect("a snapshot");
+    bucket.is_down.store(true, Relaxed);
+    site.increment();
+    // The command keeps the directory open for its lock.
+    let spool = until("an open spool", || {
+        let open = std::fs::read_dir(format!("/proc/{}/fd", follower.id())).ok()?;
+        let mut paths = open.filter_map(|entry| entry.ok()?.path().read_link().ok());
+        paths.find(|path| path.is_dir() && path.to_string_lossy().contains("holdfast-spool-"))
+    });
+    bucket.is_down.store(false, Relaxed);
+    follower.signal(Signal::TERM);
+    assert!(follower.wait().success());
+    assert!(spool.starts_with("/var/tmp") && !spool.exists(), "{}", spool.display());
 }
 
 #[test]

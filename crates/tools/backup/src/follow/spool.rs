@@ -17,6 +17,8 @@ use std::sync::Arc;
 
 /// Beyond this size, the files leave a tenth of their disk free. A server may use it too.
 const SMALL_SPOOL: u64 = 64 << 20;
+/// The directory for temporary files that outlast a reboot.
+const LASTING_TMPDIR: &str = "/var/tmp";
 
 /// A directory with one file for each segment, which is named by its number.
 pub(super) struct Spool {
@@ -88,7 +90,15 @@ impl Spool {
 /// A copy of a location has the same log ID, so the name also depends on the location.
 fn path_of(archive: &Archive, log: u32) -> PathBuf {
     let location = hex(Sha256::new_with_prefix(archive.location()));
-    std::env::temp_dir().join(format!("holdfast-spool-{log:08x}-{}", &location[..8]))
+    parent_directory().join(format!("holdfast-spool-{log:08x}-{}", &location[..8]))
+}
+
+/// `TMPDIR`, unless that is /tmp, which most systems empty when they boot. A container may have no
+/// other writable directory.
+fn parent_directory() -> PathBuf {
+    let temporary = std::env::temp_dir();
+    let has_lasting = || rustix::fs::access(LASTING_TMPDIR, rustix::fs::Access::WRITE_OK).is_ok();
+    if temporary == Path::new("/tmp") && has_lasting() { LASTING_TMPDIR.into() } else { temporary }
 }
 
 pub(super) fn read(path: &Path) -> io::Result<SpillBuffer> {
