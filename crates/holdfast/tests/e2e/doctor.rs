@@ -65,9 +65,7 @@ fn an_open_slot_and_missing_replicas_fail_the_check() {
     for expected in [
         format!("critical  Primary {} has no replica.", nodes.at(2)),
         String::from("warning   Slots are open for migration: 7."),
-        String::from(
-            "Remedy: Unless a migration is running, complete it with holdfast cluster fix.",
-        ),
+        format!("Remedy: Unless a migration is running, run: holdfast cluster fix {}", nodes.at(0)),
         format!("; '9000' on {}.", nodes.at(2)),
         String::from("3 critical risks, 3 warnings.\n"),
     ] {

@@ -114,6 +114,15 @@ impl ConnectionOptions {
         TlsOptions { tls, ..self.tls.clone() }
     }
 
+    /// The user and the TLS options as arguments for another command. They include no password.
+    pub fn to_args(&self) -> Vec<String> {
+        let mut args = Some(self.tls()).filter(|tls| tls.tls).unwrap_or_default().to_args();
+        if let Some(user) = &self.user {
+            args.extend(["--user".into(), user.to_string_lossy().into()]);
+        }
+        args
+    }
+
     /// Whether an option supplies the password, as opposed to the environment.
     pub fn has_password(&self) -> bool {
         self.askpass || self.password().is_some()

@@ -13,7 +13,7 @@ pub(crate) mod keys;
 mod loss;
 mod output;
 
-pub use checks::{Risk, Severity, risks};
+pub use checks::{Risk, Severity, risks, risks_with_options};
 pub use history::{Failover, failovers};
 pub use loss::Loss;
 pub(crate) use output::keys_json;
@@ -51,7 +51,8 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn Error>> {
     surveyor.survey(SURVEY_TIMEOUT);
     std::thread::sleep(RATE_INTERVAL);
     let deployment = surveyor.survey(SURVEY_TIMEOUT);
-    let (risks, failovers) = (risks(&deployment), failovers(&deployment));
+    let risks = risks_with_options(&deployment, &options.target.connection().to_args());
+    let failovers = failovers(&deployment);
     let limit =
         options.keys.map(|seconds| Duration::from_secs(seconds.unwrap_or(keys::SCAN_SECONDS)));
     let keys = limit.map(|limit| keys::Rankings::measure(&deployment, &access, limit));

@@ -11,3 +11,4 @@ pub mod doctor;
 pub mod launcher;
 pub mod lossless;
 pub mod scale;
+mod shell;

@@ -50,6 +50,11 @@ impl SentinelLogin {
 }
 
 impl Target {
+    /// The options that apply to every server.
+    pub fn connection(&self) -> &ConnectionOptions {
+        &self.connection
+    }
+
     /// The first node, and how to connect to it and the others.
     ///
     /// # Errors

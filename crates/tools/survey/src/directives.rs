@@ -35,7 +35,9 @@ pub(crate) fn all() -> Vec<&'static str> {
         "lossless-auto-takeover",
         "maxmemory-clients",
         "metrics-port",
+        "no-appendfsync-on-rewrite",
         "proxy-port",
+        "tls-cluster",
         "tls-replication",
     ];
     [&SECRETS[..], &PER_SHARD, &PER_CLUSTER, &others, &checklist].concat()

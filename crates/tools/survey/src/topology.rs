@@ -15,7 +15,8 @@ use std::sync::Arc;
 /// What is known about an address.
 #[derive(Clone, Debug, Default)]
 pub struct Sample {
-    pub(crate) ip: Option<IpAddr>,
+    /// What the address resolves to.
+    pub ip: Option<IpAddr>,
     /// Why the last attempt failed.
     pub error: Option<String>,
     /// That error is a reply.

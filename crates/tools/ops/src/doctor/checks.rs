@@ -2,6 +2,7 @@
 
 mod access;
 mod checklist;
+mod commands;
 mod configuration;
 mod health;
 mod lossless;
@@ -9,6 +10,7 @@ mod manager;
 mod outage;
 mod placement;
 
+use commands::Commands;
 use survey::Deployment;
 
 /// How urgent a risk is.
@@ -29,7 +31,8 @@ pub struct Risk {
     pub severity: Severity,
     /// What was found.
     pub message: String,
-    /// The next step.
+    /// The next step. If a shell command ends the risk, the text ends with a colon and that
+    /// command.
     pub remedy: String,
 }
 
@@ -49,7 +52,13 @@ impl Severity {
 
 /// Runs all checks. Critical risks come first.
 pub fn risks(deployment: &Deployment) -> Vec<Risk> {
-    let mut report = Report { deployment, risks: Vec::new() };
+    risks_with_options(deployment, &[])
+}
+
+/// Like [`risks`], with these connection options in the commands of the remedies.
+pub fn risks_with_options(deployment: &Deployment, options: &[String]) -> Vec<Risk> {
+    let commands = Commands::new(deployment, options);
+    let mut report = Report { deployment, commands, risks: Vec::new() };
     manager::check(&mut report);
     health::check(&mut report);
     lossless::check(&mut report);
@@ -64,6 +73,7 @@ pub fn risks(deployment: &Deployment) -> Vec<Risk> {
 /// The input and the findings of the checks.
 struct Report<'d> {
     deployment: &'d Deployment,
+    commands: Commands<'d>,
     risks: Vec<Risk>,
 }
 

@@ -88,6 +88,12 @@ impl Fixture {
         self
     }
 
+    /// Lets the host name of an address resolve to this IP address.
+    pub(crate) fn resolved(mut self, address: &str, ip: &str) -> Self {
+        self.0.entry(at(address)).or_default().ip = Some(ip.parse().unwrap());
+        self
+    }
+
     pub(crate) fn down(mut self, address: &str) -> Self {
         self.0.entry(at(address)).or_default().error = Some(String::from("Connection refused"));
         self

@@ -1,10 +1,16 @@
 //! The items of docs/checklist.md: what the defaults cannot provide, and the directives that give
 //! up a safe default. Each remedy has the command that ends the risk.
 
+use super::commands::has_config_file;
 use super::{Report, Severity};
-use std::collections::BTreeSet;
+use crate::shell::quote;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use survey::{Node, Reading, Role};
+use survey::units::size;
+use survey::{Kind, Node, Reading, Role};
+
+/// The usual `metrics-port`. Further servers of a host take the next ports.
+const METRICS_PORT: u64 = 9121;
 
 /// A directive whose value is weaker than the default of a deployment.
 struct WeakSetting {
@@ -33,6 +39,13 @@ const WEAK_SETTINGS: &[WeakSetting] = &[
         setting: "appendfsync is not always",
         consequence: "A power failure of all hosts loses the last acknowledged writes.",
         fix: |_| "appendfsync always".into(),
+    },
+    WeakSetting {
+        check: "durability",
+        is_present: |reading| has(reading, "no-appendfsync-on-rewrite", "yes"),
+        setting: "no-appendfsync-on-rewrite is yes",
+        consequence: "A power failure of all hosts during a rewrite loses acknowledged writes.",
+        fix: |_| "no-appendfsync-on-rewrite no".into(),
     },
     WeakSetting {
         check: "durability",
@@ -71,9 +84,11 @@ pub(super) fn check(report: &mut Report<'_>) {
     // A deployment on one host is for trying things out, and has a risk that says so.
     let hosts: BTreeSet<&str> = deployment.nodes.iter().map(|node| node.host.as_str()).collect();
     if hosts.len() > 1 {
+        shared_memory(report);
         copies(report);
         zones(report);
-        users(report);
+        password(report);
+        application_user(report);
         plaintext(report);
         metrics(report);
         backups(report);
@@ -85,7 +100,7 @@ fn has(reading: &Reading, directive: &str, value: &str) -> bool {
 }
 
 /// The memory of the server's cgroup or host, in bytes.
-fn capacity(reading: &Reading) -> u64 {
+pub(super) fn capacity(reading: &Reading) -> u64 {
     let limits =
         ["cgroup_memory_limit", "total_system_memory"].map(|name| reading.info.number(name));
     limits.into_iter().flatten().filter(|limit| *limit > 0).min().unwrap_or(0)
@@ -100,14 +115,13 @@ fn servers(report: &Report<'_>, has_it: impl Fn(&Reading) -> bool) -> Vec<usize>
     (0..nodes.len()).filter(is_found).collect()
 }
 
-/// The shell command that sends a request to a server's proxy port, from which a change reaches
-/// all servers.
-fn for_all_servers(node: &Node, request: &str) -> String {
-    let port = node.reading().and_then(|reading| reading.config.number("proxy-port"));
-    match port.filter(|port| *port > 0) {
-        Some(port) => format!("holdfast cli -h {} -p {port} {request}", node.address.0),
-        None => format!("holdfast cli {request} for each server, and then CONFIG REWRITE"),
+/// These servers, grouped by their hosts.
+fn by_host(report: &Report<'_>, servers: Vec<usize>) -> Vec<Vec<usize>> {
+    let mut hosts: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    for server in servers {
+        hosts.entry(&report.deployment.nodes[server].host).or_default().push(server);
     }
+    hosts.into_values().collect()
 }
 
 fn weak_settings(report: &mut Report<'_>) {
@@ -118,9 +132,41 @@ fn weak_settings(report: &mut Report<'_>) {
         let readings = found.iter().filter_map(|node| nodes[*node].reading());
         let Some(smallest) = readings.min_by_key(|reading| capacity(reading)) else { continue };
         let message = format!("{} on {}. {}", weak.setting, report.names(&found), weak.consequence);
-        let request = format!("CONFIG SET {}", (weak.fix)(smallest));
-        let remedy = format!("Run {}", for_all_servers(&nodes[found[0]], &request));
+        let remedy =
+            format!("Run: {}", report.commands.configure_deployment(&found, &(weak.fix)(smallest)));
         report.add(weak.check, Severity::Warning, message, &remedy);
+    }
+}
+
+/// Servers without a cgroup limit take their memory from the host, however many it runs.
+fn shared_memory(report: &mut Report<'_>) {
+    let nodes = &report.deployment.nodes;
+    let uses_host = |reading: &Reading| {
+        !reading.is_spare() && reading.info.number("total_system_memory") == Some(capacity(reading))
+    };
+    for found in by_host(report, servers(report, uses_host)) {
+        let readings = Vec::from_iter(found.iter().filter_map(|node| nodes[*node].reading()));
+        let limits = readings.iter().filter_map(|reading| reading.memory_limit());
+        let (total, memory) = (limits.fold(0, u64::saturating_add), capacity(readings[0]));
+        if total <= memory {
+            continue;
+        }
+        let message = format!(
+            "The maxmemory of {} adds up to {}, but the host has {}. The kernel kills a server \
+             before it is full.",
+            report.names(&found),
+            size(total),
+            size(memory),
+        );
+        let share = memory / 10 * 7 / found.len() as u64;
+        let is_too_small = |reading: &&Reading| reading.counted_memory() > Some(share);
+        let remedy = if readings.iter().any(is_too_small) {
+            String::from("Move a server to another host, or add memory.")
+        } else {
+            let directive = format!("maxmemory {}mb", share >> 20);
+            format!("Run: {}", report.commands.configure(&found, &directive))
+        };
+        report.add("memory-limit", Severity::Warning, message, &remedy);
     }
 }
 
@@ -139,16 +185,16 @@ fn asynchronous_replication(report: &mut Report<'_>) {
         "The replication of {} is asynchronous, so a failover can lose acknowledged writes.",
         report.names(&primaries)
     );
-    let seed = report.name(first.sentinels.first().copied().unwrap_or(first.primary));
-    let remedy = format!("Run holdfast lossless enable {seed}");
+    let seed = first.sentinels.first().copied().unwrap_or(first.primary);
+    let remedy = format!("Run: {}", report.commands.tool("lossless enable", seed));
     report.add("asynchronous", Severity::Warning, message, &remedy);
 }
 
 fn set_aside_files(report: &mut Report<'_>) {
     for node in &report.deployment.nodes {
         let Some(reading) = node.reading() else { continue };
-        let quoted = |(_, path): (&str, &str)| format!("'{}'", path.replace('\'', r"'\''"));
-        let paths = Vec::from_iter(reading.info.with_prefix("set_aside_file").map(quoted));
+        let paths = reading.info.with_prefix("set_aside_file").map(|(_, path)| quote(path));
+        let paths = Vec::from_iter(paths);
         if !paths.is_empty() {
             let message = format!(
                 "{} has set files aside that were damaged or replaced. They may have writes that \
@@ -168,13 +214,17 @@ fn copies(report: &mut Report<'_>) {
         |reading: &Reading| reading.info.field("deployment_min_replicas") == Some("0");
     let mut found = servers(report, is_alone_enough);
     found.retain(|node| primaries.contains(node));
-    let Some(first) = found.first().map(|node| &deployment.nodes[*node]) else { return };
-    let declared = first.reading().and_then(|reading| reading.config.number("deployment-replicas"));
-    let remedy = if declared.is_some_and(|replicas| replicas < 2) {
-        format!("Add a server for each shard, and run holdfast scale --replicas 2 {}", first.name())
+    // A server that cannot verify its users hides its directives, and the remedy depends on them.
+    let declared =
+        |node: &usize| deployment.nodes[*node].reading()?.config.number("deployment-replicas");
+    let Some(replicas) = found.iter().find_map(declared) else { return };
+    let remedy = if replicas < 2 {
+        let command = report.commands.tool("scale --replicas 2", found[0]);
+        format!("Add a server for each shard, and run: {command}")
     } else {
-        let request = "CONFIG SET min-replicas-to-write 1 min-replicas-max-lag 10";
-        format!("Run {}", for_all_servers(first, request))
+        let all = servers(report, |_| true);
+        let directives = "min-replicas-to-write 1 min-replicas-max-lag 10";
+        format!("Run: {}", report.commands.configure_deployment(&all, directives))
     };
     let message = format!(
         "While no replica is in sync, {} can acknowledge writes that have only one copy.",
@@ -187,44 +237,61 @@ fn zones(report: &mut Report<'_>) {
     let has_zone = |reading: &Reading| {
         reading.info.field("availability_zone").is_some_and(|zone| !zone.is_empty())
     };
-    let lacking = servers(report, |reading| !has_zone(reading));
-    if !lacking.is_empty() && !servers(report, has_zone).is_empty() {
+    if servers(report, has_zone).is_empty() {
+        return;
+    }
+    for lacking in by_host(report, servers(report, |reading| !has_zone(reading))) {
         let message = format!(
             "availability-zone is missing on {}, so all copies of a shard may be in one zone.",
             report.names(&lacking)
         );
-        let remedy = "Send each of these servers CONFIG SET availability-zone ZONE, and add that \
-                      directive to its file.";
-        report.add("zone", Severity::Warning, message, remedy);
+        let command = report.commands.configure(&lacking, r#"availability-zone "${ZONE:?}""#);
+        let remedy = format!("With the host's zone in ZONE, run: {command}");
+        report.add("zone", Severity::Warning, message, &remedy);
     }
 }
 
-fn users(report: &mut Report<'_>) {
-    let nodes = &report.deployment.nodes;
+fn password(report: &mut Report<'_>) {
     let is_open = |reading: &Reading| {
         let rules = reading.access.users.get("default");
         rules.is_some_and(|rules| rules.contains("on") && rules.contains("nopass"))
     };
     let open = servers(report, is_open);
-    if !open.is_empty() {
-        let message = format!("The default user has no password on {}.", report.names(&open));
-        let remedy = "Add requirepass PASSWORD to each server's file, give the clients that \
-                      password, and restart all servers together.";
-        report.add("password", Severity::Warning, message, remedy);
-    }
+    let Some(&first) = open.first() else { return };
+    let message = format!("The default user has no password on {}.", report.names(&open));
+    let require = report.commands.send(&[first], &[r#"CONFIG SET requirepass "${PASSWORD:?}""#]);
+    // Servers that authenticate as the default user need the password before it is required, and
+    // again after a restart.
+    let dependent = servers(report, |reading| has(reading, "masteruser", ""));
+    let is_unsaved =
+        |reading: &Reading| has(reading, "masteruser", "") && !has_config_file(reading);
+    let intro = "Give the clients a password, put it in PASSWORD, and run:";
+    let remedy = if dependent.is_empty() {
+        format!("{intro} {require}")
+    } else if servers(report, is_unsaved).is_empty() {
+        let login = report.commands.configure(&dependent, r#"masterauth "${PASSWORD:?}""#);
+        format!("{intro} {login} && {require}")
+    } else {
+        String::from("Give the clients a password, and restart all servers with --requirepass.")
+    };
+    report.add("password", Severity::Warning, message, &remedy);
+}
+
+fn application_user(report: &mut Report<'_>) {
     let lacks_user = |reading: &Reading| {
         let users = &reading.access.users;
         !users.is_empty() && !users.values().any(is_for_applications)
     };
-    if let Some(first) = servers(report, lacks_user).first() {
+    if let Some(&first) = servers(report, lacks_user).first() {
         let message = String::from(
             "Every user that can read keys is an administrator, so an application can discard data \
              or stop the servers.",
         );
-        let request = "ACL SETUSER app on '>PASSWORD' '~*' '&*' +@all -@dangerous +info";
+        let request =
+            r#"ACL SETUSER app on ">${APP_PASSWORD:?}" '~*' '&*' +@all -@dangerous +info"#;
         let remedy = format!(
-            "Give the applications this user: {}",
-            for_all_servers(&nodes[*first], request)
+            "Give the applications the user app. With its password in APP_PASSWORD, run: {}",
+            report.commands.send(&[first], &[request])
         );
         report.add("application-user", Severity::Warning, message, &remedy);
     }
@@ -238,17 +305,32 @@ fn is_for_applications(rules: &BTreeSet<String>) -> bool {
 }
 
 fn plaintext(report: &mut Report<'_>) {
-    let nodes = &report.deployment.nodes;
-    let mut found = servers(report, |reading| has(reading, "tls-replication", "no"));
-    found.retain(|node| nodes[*node].host.parse().is_ok_and(is_public));
-    if !found.is_empty() {
+    let deployment = report.deployment;
+    let is_plain = |reading: &Reading| {
+        has(reading, "tls-replication", "no")
+            || deployment.kind == Kind::Cluster && has(reading, "tls-cluster", "no")
+    };
+    let mut found = servers(report, is_plain);
+    found.retain(|node| has_public_address(&deployment.nodes[*node]));
+    if let Some(&first) = found.first() {
         let message = format!(
-            "Passwords and data travel unencrypted to the public addresses {}.",
+            "Passwords and data travel unencrypted to the public addresses of {}.",
             report.names(&found)
         );
-        let remedy = "Follow 'Move a deployment to TLS' in docs/operate/tls.md.";
-        report.add("tls", Severity::Warning, message, remedy);
+        let remedy = format!(
+            "Follow 'Move with a mirror' in docs/operate/tls.md. With the address of the new \
+             deployment in TARGET, start the copy: holdfast mirror {} \"rediss://${{TARGET:?}}\" \
+             --cacert ca.crt --cert node.crt --key node.key --dir mirror",
+            quote(&report.name(first))
+        );
+        report.add("tls", Severity::Warning, message, &remedy);
     }
+}
+
+/// With `deployment-host`, a node's host is that name, and its IP address is among its addresses.
+fn has_public_address(node: &Node) -> bool {
+    let mut hosts = node.addresses().map(|(host, _)| host).chain([&node.host]);
+    hosts.any(|host| host.parse().is_ok_and(is_public))
 }
 
 fn is_public(address: IpAddr) -> bool {
@@ -265,15 +347,24 @@ fn is_public(address: IpAddr) -> bool {
 }
 
 fn metrics(report: &mut Report<'_>) {
-    let found = servers(report, |reading| has(reading, "metrics-port", "0"));
-    if !found.is_empty() {
+    let lacking = servers(report, |reading| has(reading, "metrics-port", "0"));
+    let mut by_port: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
+    for neighbours in by_host(report, servers(report, |_| true)) {
+        let port =
+            |node: &usize| report.deployment.nodes[*node].reading()?.config.number("metrics-port");
+        let taken = Vec::from_iter(neighbours.iter().filter_map(port));
+        let free = (METRICS_PORT..).filter(|port| !taken.contains(port));
+        for (node, port) in neighbours.into_iter().filter(|node| lacking.contains(node)).zip(free) {
+            by_port.entry(port).or_default().push(node);
+        }
+    }
+    for (port, found) in by_port {
         let message = format!(
             "metrics-port is off on {}, so no alert reports a fault.",
             report.names(&found)
         );
-        let remedy = "Send each of these servers CONFIG SET metrics-port 9121, and add that \
-                      directive to its file.";
-        report.add("metrics", Severity::Warning, message, remedy);
+        let command = report.commands.configure(&found, &format!("metrics-port {port}"));
+        report.add("metrics", Severity::Warning, message, &format!("Run: {command}"));
     }
 }
 
@@ -289,8 +380,9 @@ fn backups(report: &mut Report<'_>) {
             report.names(&found)
         );
         let remedy = format!(
-            "Run holdfast backup create --follow {} s3://BUCKET/PREFIX",
-            report.name(*first)
+            "With a directory or s3://BUCKET/PREFIX in LOCATION, keep this running: {} \
+             \"${{LOCATION:?}}\"",
+            report.commands.tool("backup create --follow", *first)
         );
         report.add("backup", Severity::Warning, message, &remedy);
     }

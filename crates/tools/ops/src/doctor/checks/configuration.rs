@@ -1,6 +1,8 @@
 //! Directives that fail only later: after a failover, a disconnection or a restart.
 
+use super::checklist::capacity;
 use super::{Report, Severity};
+use crate::shell::quote;
 use std::collections::BTreeMap;
 use survey::directives::{PER_CLUSTER, PER_SHARD};
 use survey::units::size;
@@ -8,6 +10,8 @@ use survey::{Kind, Reading, Shard};
 
 /// The fields of SENTINEL MASTERS on which Sentinels should agree.
 const PER_GROUP: [&str; 3] = ["down-after-milliseconds", "failover-timeout", "quorum"];
+/// The compared directives that CONFIG SET cannot change.
+const READ_AT_STARTUP: [&str; 2] = ["databases", "cluster-databases"];
 /// The shortest disconnection that a backlog should bridge, and the recommended one.
 const MIN_BACKLOG_SECONDS: f64 = 10.0;
 const GOOD_BACKLOG_SECONDS: f64 = 60.0;
@@ -15,20 +19,21 @@ const GOOD_BACKLOG_SECONDS: f64 = 60.0;
 pub(super) fn check(report: &mut Report<'_>) {
     let deployment = report.deployment;
     let directive = |node: usize, name: &str| deployment.nodes[node].reading()?.config.text(name);
-    let persist = "Put one value in their configuration files, then use CONFIG SET or restart.";
+    // In a deployment, the default follows each host's memory. `small_replicas` finds a real risk.
+    let is_compared = |name: &&str| *name != "maxmemory" || !deployment.is_declared();
     for shard in deployment.shards.iter().filter(|shard| !shard.replicas.is_empty()) {
         backlog(report, shard);
         small_replicas(report, shard);
         partial_standby(report, shard);
-        for name in PER_SHARD {
+        for name in PER_SHARD.into_iter().filter(is_compared) {
             let values = shard.servers().map(|node| (node, directive(node, name)));
-            differences(report, name, values, persist);
+            directive_differences(report, name, values);
         }
     }
     if deployment.kind == Kind::Cluster {
         for name in PER_CLUSTER {
             let values = (0..deployment.nodes.len()).map(|node| (node, directive(node, name)));
-            differences(report, name, values, persist);
+            directive_differences(report, name, values);
         }
     }
     deployment.shards.iter().for_each(|shard| sentinel_differences(report, shard));
@@ -43,8 +48,9 @@ pub(super) fn check(report: &mut Report<'_>) {
             "masterauth is missing on {}. Without it, a server cannot replicate after a failover.",
             report.names(&nodes)
         );
-        let remedy = "Set masterauth on every server, also on primaries.";
-        report.add("masterauth", Severity::Warning, message, remedy);
+        let command = report.commands.configure(&nodes, r#"masterauth "${PASSWORD:?}""#);
+        let remedy = format!("With the servers' password in PASSWORD, run: {command}");
+        report.add("masterauth", Severity::Warning, message, &remedy);
     }
 }
 
@@ -53,27 +59,65 @@ fn sentinel_differences(report: &mut Report<'_>, shard: &Shard) {
     for name in PER_GROUP {
         let value = |node: usize| nodes[node].reading()?.group(&shard.name)?.text(name);
         let values = shard.sentinels.iter().map(|node| (*node, value(*node)));
-        let remedy = "Give them the same value with SENTINEL SET.";
-        differences(report, &format!("{name} of '{}'", shard.name), values, remedy);
+        let Some(found) = Difference::among(report, values, &[]) else { continue };
+        let request = format!("SENTINEL SET {} {name} {}", quote(&shard.name), quote(found.value));
+        let remedy = found.remedy(&report.commands.send(&found.others, &[&request]));
+        let message = format!("{name} of '{}' differs: {}.", shard.name, found.values);
+        report.add("configuration", Severity::Warning, message, &remedy);
     }
 }
 
-fn differences<'v>(
+fn directive_differences<'v>(
     report: &mut Report<'_>,
     name: &str,
     values: impl Iterator<Item = (usize, Option<&'v str>)>,
-    remedy: &str,
 ) {
-    let mut nodes: BTreeMap<String, Vec<usize>> = BTreeMap::new();
-    for (node, value) in values.filter_map(|(node, value)| Some((node, value?))) {
-        nodes.entry(value.into()).or_default().push(node);
+    // A remedy must not make a server less durable.
+    let preferred: &[&str] = if name.starts_with("append") { &["yes", "always"] } else { &[] };
+    let Some(found) = Difference::among(report, values, preferred) else { return };
+    let remedy = if READ_AT_STARTUP.contains(&name) {
+        String::from("Put one value in their configuration files, and restart them.")
+    } else {
+        let directive = format!("{name} {}", quote(found.value));
+        found.remedy(&report.commands.configure(&found.others, &directive))
+    };
+    let message = format!("{name} differs: {}.", found.values);
+    report.add("configuration", Severity::Warning, message, &remedy);
+}
+
+/// The values of a directive on nodes that disagree.
+struct Difference<'v> {
+    /// Each value with its nodes, as text.
+    values: String,
+    /// The value that the remedy proposes.
+    value: &'v str,
+    /// The nodes that have another value.
+    others: Vec<usize>,
+}
+
+impl<'v> Difference<'v> {
+    /// Proposes a `preferred` value if a node has one, and else the value of the first node.
+    fn among(
+        report: &Report<'_>,
+        values: impl Iterator<Item = (usize, Option<&'v str>)>,
+        preferred: &[&str],
+    ) -> Option<Self> {
+        let known = Vec::from_iter(values.filter_map(|(node, value)| Some((node, value?))));
+        let &(_, value) = known.iter().min_by_key(|(_, value)| !preferred.contains(value))?;
+        let mut nodes: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        for &(node, value) in &known {
+            nodes.entry(value).or_default().push(node);
+        }
+        let parts =
+            nodes.iter().map(|(value, nodes)| format!("'{value}' on {}", report.names(nodes)));
+        let values = Vec::from_iter(parts).join("; ");
+        nodes.remove(value);
+        let others = Vec::from_iter(nodes.into_values().flatten());
+        (!others.is_empty()).then_some(Difference { values, value, others })
     }
-    if nodes.len() > 1 {
-        let part =
-            |(value, nodes): (&String, &Vec<_>)| format!("'{value}' on {}", report.names(nodes));
-        let parts: Vec<String> = nodes.iter().map(part).collect();
-        let message = format!("{name} differs: {}.", parts.join("; "));
-        report.add("configuration", Severity::Warning, message, remedy);
+
+    fn remedy(&self, command: &str) -> String {
+        format!("To use '{}' everywhere, run: {command}", self.value)
     }
 }
 
@@ -81,7 +125,8 @@ fn differences<'v>(
 fn small_replicas(report: &mut Report<'_>, shard: &Shard) {
     let deployment = report.deployment;
     let primary = deployment.nodes[shard.primary].reading();
-    for node in shard.replicas.iter().map(|index| &deployment.nodes[*index]) {
+    for &index in &shard.replicas {
+        let node = &deployment.nodes[index];
         let Some(replica) = node.reading() else { continue };
         let Some(limit) = replica.memory_limit() else { continue };
         // A full cache is at its limit on every server.
@@ -102,8 +147,15 @@ fn small_replicas(report: &mut Report<'_>, shard: &Shard) {
                 shard.name,
                 size(needed),
             );
-            let remedy = "Raise its maxmemory to that of the primary.";
-            report.add("memory", Severity::Critical, message, remedy);
+            let remedy = match primary.and_then(|primary| primary.info.number("maxmemory")) {
+                Some(wanted) if wanted.max(needed) <= capacity(replica) => {
+                    let directive = format!("maxmemory {wanted}");
+                    let command = report.commands.configure(&[index], &directive);
+                    format!("To give it the maxmemory of the primary, run: {command}")
+                }
+                _ => String::from("Give it as much memory as the primary, and the same maxmemory."),
+            };
+            report.add("memory", Severity::Critical, message, &remedy);
         }
     }
 }
@@ -122,8 +174,15 @@ fn partial_standby(report: &mut Report<'_>, shard: &Shard) {
             report.names(&others),
             shard.name,
         );
-        let remedy = "Give all servers one value, with CONFIG SET and in their files.";
-        report.add("configuration", Severity::Critical, message, remedy);
+        let (value, servers) =
+            if standbys.contains(&shard.primary) { ("yes", &others) } else { ("no", &standbys) };
+        let remedy = if is_standby(shard.primary).is_some() {
+            let command = report.commands.configure(servers, &format!("standby {value}"));
+            format!("To use the value of the primary everywhere, run: {command}")
+        } else {
+            String::from("Give all servers one value, with CONFIG SET and in their files.")
+        };
+        report.add("configuration", Severity::Critical, message, &remedy);
     }
 }
 
@@ -145,10 +204,10 @@ fn backlog(report: &mut Report<'_>, shard: &Shard) {
             size(rate as u64),
         );
         let megabytes = (rate * GOOD_BACKLOG_SECONDS / f64::from(1 << 20)).ceil();
-        let remedy = format!(
-            "To bridge a minute, run CONFIG SET repl-backlog-size {megabytes}mb on it and on its \
-             replicas."
-        );
+        let directive = format!("repl-backlog-size {megabytes}mb");
+        let servers = Vec::from_iter(shard.servers());
+        let command = report.commands.configure_deployment(&servers, &directive);
+        let remedy = format!("To bridge a minute, run: {command}");
         report.add("backlog", Severity::Warning, message, &remedy);
     }
 }

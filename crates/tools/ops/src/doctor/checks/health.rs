@@ -268,6 +268,7 @@ fn certificate_expires(reading: &Reading) -> bool {
 
 fn unreachable(report: &mut Report<'_>) {
     let deployment = report.deployment;
+    let is_serving = deployment.serving().all(|shard| deployment.is_served(shard));
     for (index, node) in deployment.nodes.iter().enumerate() {
         let Some(error) = &node.error else { continue };
         let shard = deployment.serving().find(|shard| shard.primary == index);
@@ -286,6 +287,11 @@ fn unreachable(report: &mut Report<'_>) {
                 "Stop some of its clients, and then raise maxclients."
             }
             _ if node.is_rejecting => "It is running. Check credentials, permissions and renames.",
+            // An empty server would take the place of a copy that the shard still needs.
+            _ if deployment.is_declared() && !is_serving => {
+                "Check its host and the network, and look for a damaged file in its log. Then \
+                 restart it with its directory."
+            }
             _ if deployment.is_declared() => {
                 "Check its host and the network, and look for a damaged file in its log. Then \
                  restart it, or start an empty server in its place."
@@ -317,14 +323,16 @@ fn slots(report: &mut Report<'_>) {
     if covered.len() < wire::slot::SLOTS && !(covered.is_empty() && deployment.is_declared()) {
         let message =
             format!("No primary serves slots {}.", short(&Slots::all().without(&covered)));
-        let remedy = "Run holdfast cluster fix, or for new nodes holdfast cluster create.";
-        report.add("uncovered-slots", Severity::Critical, message, remedy);
+        let command = report.commands.tool_at_any_node("cluster fix");
+        let remedy = format!("New nodes need holdfast cluster create. Otherwise run: {command}");
+        report.add("uncovered-slots", Severity::Critical, message, &remedy);
     }
     let open: Slots = deployment.open_slots.iter().map(|open| open.slot).collect();
     if !open.is_empty() {
         let message = format!("Slots are open for migration: {}.", short(&open));
-        let remedy = "Unless a migration is running, complete it with holdfast cluster fix.";
-        report.add("open-slots", Severity::Warning, message, remedy);
+        let command = report.commands.tool_at_any_node("cluster fix");
+        let remedy = format!("Unless a migration is running, run: {command}");
+        report.add("open-slots", Severity::Warning, message, &remedy);
     }
 }
 

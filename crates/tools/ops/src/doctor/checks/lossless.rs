@@ -60,8 +60,9 @@ fn asynchronous_primary(report: &mut Report<'_>, shard: &Shard) {
         let (primary, replicas) = (nodes[shard.primary].name(), report.names(&blocked));
         let message =
             format!("Lossless mode is off on the primary {primary}, but not on {replicas}.");
-        let remedy = "Run holdfast lossless enable, or send LOSSLESS FORGET to those replicas.";
-        report.add("lossless-mode", Severity::Critical, message, remedy);
+        let command = report.commands.tool("lossless enable", shard.primary);
+        let remedy = format!("Send LOSSLESS FORGET to those replicas, or run: {command}");
+        report.add("lossless-mode", Severity::Critical, message, &remedy);
     }
 }
 
@@ -196,8 +197,8 @@ fn modes(report: &mut Report<'_>) {
     if !off.is_empty() {
         let message =
             format!("Lossless mode is off on {}, but on in other shards.", report.names(&off));
-        let remedy = "Run holdfast lossless enable, or disable.";
-        report.add("lossless-mode", Severity::Warning, message, remedy);
+        let remedy = format!("Run: {}", report.commands.tool("lossless enable", off[0]));
+        report.add("lossless-mode", Severity::Warning, message, &remedy);
     }
 }
 

@@ -4,6 +4,10 @@
 use super::{Report, Severity};
 use survey::Node;
 
+const NOT_JOINED: &str = "The server joins by itself once that has changed. If it replaces a \
+                          server of a running deployment, run doctor with the address of another \
+                          server.";
+
 pub(super) fn check(report: &mut Report<'_>) {
     step(report);
     settings(report);
@@ -67,9 +71,8 @@ fn step(report: &mut Report<'_>) {
         return;
     };
     let (state, remedy) = match field("deployment_state") {
-        _ if !reading.is_member() => {
-            ("has not formed", "It forms by itself once that has changed.")
-        }
+        // A server that has not joined lists no peer, so it cannot show whether the others serve.
+        _ if !reading.is_member() => ("has not admitted this server yet", NOT_JOINED),
         Some("waiting") => ("is waiting", "Correct that problem. The manager then continues."),
         _ => ("is changing", "Wait. To stop the manager, set deployment-paused yes on any server."),
     };

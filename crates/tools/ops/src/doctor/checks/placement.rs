@@ -21,12 +21,15 @@ pub(super) fn check(report: &mut Report<'_>) {
     match deployment.kind {
         Kind::Cluster => {
             let voters: Vec<usize> = deployment.serving().map(|shard| shard.primary).collect();
+            let remedy = format!(
+                "Each host must have fewer than half of the primaries. Add a host, or run: {}",
+                report.commands.tool_at_any_node("cluster rebalance --primaries")
+            );
             let electorate = Electorate {
                 needed: voters.len() / 2 + 1,
                 voters: &voters,
                 noun: String::from("primaries"),
-                remedy: "Each host must have fewer than half of the primaries. Run holdfast \
-                         cluster rebalance --primaries, or add a host.",
+                remedy: &remedy,
             };
             // Witnesses replace any number of primaries, and have their own check.
             let is_witnessed = |shard| {
@@ -97,11 +100,14 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
         report.add("no-replica", Severity::critical_if(fails_over), message, remedy);
     } else if fails_over && usable.iter().all(is_barred) {
         let message = format!("No replica of {} may be promoted.", primary.name());
-        let remedy = match kind {
-            Kind::Cluster => "Set cluster-replica-no-failover to no on one of them.",
-            _ => "Set replica-priority above 0 on one of them.",
+        let directive = match kind {
+            Kind::Cluster => "cluster-replica-no-failover no",
+            _ => "replica-priority 100",
         };
-        report.add("no-replica", Severity::Critical, message, remedy);
+        let command = report.commands.configure(&usable[..1], directive);
+        let remedy =
+            format!("To allow the promotion of {}, run: {command}", report.name(usable[0]));
+        report.add("no-replica", Severity::Critical, message, &remedy);
     } else if !local.is_empty() && !is_one_host {
         let is_all = local.len() == usable.len();
         let message = format!(
@@ -127,7 +133,7 @@ struct Electorate<'e> {
     voters: &'e [usize],
     needed: usize,
     noun: String,
-    remedy: &'static str,
+    remedy: &'e str,
 }
 
 impl Electorate<'_> {

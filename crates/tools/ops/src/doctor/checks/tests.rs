@@ -404,7 +404,8 @@ fn member(fixture: Fixture, address: &str, role: &str) -> Fixture {
 fn a_deployment_that_cannot_form_has_one_message() {
     let fields = "deployment_name:shop\ndeployment_role:none\ndeployment_state:waiting\n\
                   deployment_step:b:1 does not answer";
-    let expected = ["critical deployment: Deployment 'shop' has not formed: b:1 does not answer."];
+    let expected =
+        ["critical deployment: Deployment 'shop' has not admitted this server yet: b:1 does not"];
     expect(&Fixture::default().server("a:1", None).info("a:1", fields), "a:1", &expected);
     expect(&Fixture::cluster(&[("a:1", "")]).info("a:1", fields), "a:1", &expected);
 }
@@ -424,4 +425,57 @@ fn a_shard_is_a_standby_on_all_servers_or_on_none() {
     let partial = group(&[], 0).info("b:1", "standby:1");
     expect(&partial, "a:1", &["critical configuration: standby is set on b:1, but not on a:1."]);
     expect(&partial.info("a:1", "standby:1"), "a:1", &[]);
+}
+
+/// A replica set of three, whose servers all have these INFO lines and directives.
+fn replica_set(addresses: [&str; 3], info: &str, directives: &str) -> Fixture {
+    let [primary, replicas @ ..] = addresses;
+    let set = member(Fixture::default().server(primary, None), primary, "primary");
+    let set = replicas
+        .iter()
+        .fold(set, |set, replica| member(set.server(replica, Some(primary)), replica, "replica"));
+    addresses.iter().fold(set, |set, server| set.info(server, info).config(server, directives))
+}
+
+#[test]
+fn plaintext_is_a_risk_on_a_public_address_whatever_the_host_is_called() {
+    let set = replica_set(["a:1", "b:1", "c:1"], "", "tls-replication=no");
+    let named = set.info("b:1", "deployment_host:rack-2");
+    expect(&named.clone().resolved("b:1", "10.0.0.2"), "a:1", &[]);
+    let expected =
+        "warning tls: Passwords and data travel unencrypted to the public addresses of b:1";
+    expect(&named.resolved("b:1", "203.0.113.2"), "a:1", &[expected]);
+}
+
+#[test]
+fn a_cluster_bus_without_tls_is_a_risk_on_a_public_address() {
+    let with = |directives| {
+        let cluster = member(good_cluster(), "a:1", "primary").resolved("a:1", "203.0.113.1");
+        cluster.config("a:1", directives)
+    };
+    expect(&with("tls-replication=yes tls-cluster=yes"), "a:1", &[]);
+    expect(&with("tls-replication=yes tls-cluster=no"), "a:1", &["warning tls"]);
+}
+
+#[test]
+fn the_memory_limits_of_a_deployment_may_follow_its_hosts() {
+    let set = replica_set(["a:1", "b:1", "c:1"], "", "maxmemory=700000");
+    expect(&set.config("b:1", "maxmemory=699930"), "a:1", &[]);
+}
+
+#[test]
+fn a_hidden_number_of_replicas_leads_to_no_remedy_that_stops_writes() {
+    let hidden = replica_set(["a:1", "b:1", "c:1"], "deployment_min_replicas:0", "");
+    expect(&hidden, "a:1", &[]);
+    expect(&hidden.config("a:1", "deployment-replicas=1"), "a:1", &["warning copies"]);
+}
+
+#[test]
+fn an_empty_server_is_no_remedy_while_a_shard_is_down() {
+    let suggests_one = |fixture: Fixture| {
+        risks(&fixture.assemble("a:1")).iter().any(|risk| risk.remedy.contains("an empty server"))
+    };
+    let degraded = replica_set(["a:1", "b:1", "c:1"], "", "").down("c:1");
+    assert!(suggests_one(degraded.clone()));
+    assert!(!suggests_one(degraded.down("a:1").down("b:1")));
 }

@@ -1,6 +1,7 @@
 //! How clients reach a deployment of `up`: its password and, with `--tls`, its certificates.
 
 use super::{Options, TIMEOUT};
+use crate::shell::quote;
 use client::{Connector, Credentials, TlsOptions};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
@@ -108,15 +109,6 @@ fn write_private(path: &Path, text: &str) -> io::Result<()> {
         File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()
-}
-
-/// Quotes a word for the shell, if it needs that.
-fn quote(word: &str) -> String {
-    if word.chars().all(|c| c.is_alphanumeric() || "/._-:".contains(c)) {
-        word.into()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
 }
 
 #[cfg(test)]
