@@ -121,8 +121,8 @@ pub struct Protocol {
     confirmation: Confirmation,
     /// When a copy that comes from files had been loaded.
     loaded_at: Option<Instant>,
-    /// Such a copy has reached the witnesses, and no other in-sync copy has.
-    is_alone: bool,
+    /// Such a copy has reached the witnesses, and no other in-sync copy can confirm or replace it.
+    is_uncompared: bool,
     health: Health,
     replacement: Replacement,
 }
@@ -172,7 +172,7 @@ impl Protocol {
             presence: None,
             confirmation: Confirmation::Confirmed,
             loaded_at: None,
-            is_alone: false,
+            is_uncompared: false,
             health: Health::default(),
             replacement: Replacement::default(),
         }

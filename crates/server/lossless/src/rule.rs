@@ -44,7 +44,7 @@ pub enum Rule {
     Furthest,
     /// A failure does not justify deposing a primary that has been elected again since.
     Reelected,
-    /// A copy that comes from files is not elected while a running server has more of its shard.
+    /// A copy that comes from files is not elected while another copy has or may have more.
     Compare,
     /// Of two running processes with one node ID, the later stops.
     OneProcess,

@@ -13,10 +13,10 @@ use crate::views::Answer;
 pub(super) enum Comparison {
     /// All other members have been compared, and none has more.
     Verified,
-    /// The copy is the only member, or another member is absent or cannot be elected. A server that
-    /// turns out to have more saves its data to a file before it resyncs.
+    /// The copy may be elected, although not all other members are known to have no more. A server
+    /// that turns out to have more saves its data to a file before it resyncs.
     Unverified,
-    /// The server with this name cannot be compared yet.
+    /// The server with this name cannot be compared yet, or has more and cannot be elected.
     Awaits(String),
     /// The server with this name has more.
     Behind(String),
@@ -27,6 +27,8 @@ pub(super) enum Comparison {
 impl Comparison {
     /// Compares by the `answers` of the witnesses. `may_wait`: no operator has chosen this copy.
     /// The wait for an absent member has no limit, because a late host looks like a lost one.
+    /// Nor has the wait for a member that has more: a crash may have cost this copy only writes
+    /// that were never acknowledged, but a restored snapshot looks the same.
     pub(super) fn of(
         record: &Record,
         answers: &[&Answer],
@@ -67,15 +69,18 @@ impl Comparison {
         let mut members = record.members.iter().filter(|member| member.copy != facts.copy);
         let is_absent =
             |member: &&Member| present.clone().all(|other| other.name != member.identity.name());
-        let is_compared = present.clone().any(|other| record.lists(other.copy));
-        // Witnesses of release 0.3 report no one.
-        let is_reported = answers.iter().any(|answer| answer.reply.attendance.is_some());
+        let absent = members.find(is_absent).map(|member| member.identity.name());
+        // Its further writes may have been acknowledged, although it cannot be elected.
+        let member_with_more =
+            ahead.clone().find(|other| record.lists(other.copy) || record.has_member(&other.name));
+        let doubt = member_with_more.map(|other| other.name.clone()).or(absent);
+        let is_compared = present.clone().any(|other| {
+            record.lists(other.copy) && ahead.clone().all(|better| better.name != other.name)
+        });
         // Nothing is acknowledged in a term after its primary has been shut down.
         let has_whole_term = is_primary && facts.shutdown_term == Some(record.term);
-        match members.find(is_absent) {
-            Some(member) if is_reported && may_wait && !is_compared && !has_whole_term => {
-                Comparison::Awaits(member.identity.name())
-            }
+        match doubt {
+            Some(name) if may_wait && !is_compared && !has_whole_term => Comparison::Awaits(name),
             None if is_compared && ahead.count() == 0 => Comparison::Verified,
             _ => Comparison::Unverified,
         }

@@ -56,9 +56,12 @@ impl Protocol {
             self.confirmation = Confirmation::Confirmed;
         }
         let mut others = self.views.answers().flat_map(|answer| answer.others());
-        self.is_alone = self.is_unconfirmed()
-            && self.has_witness_majority(now)
-            && !others.any(|other| record.lists(other.copy));
+        let is_comparable = |other: &Presence| {
+            let has_more = other.state == CopyState::Unelectable && other.position > position;
+            record.lists(other.copy) && !has_more
+        };
+        self.is_uncompared =
+            self.is_unconfirmed() && self.has_witness_majority(now) && !others.any(is_comparable);
         let can_stand = facts.acknowledged.is_some() && !facts.disk.is_blocking();
         let is_preparing = self.confirmation == Confirmation::Missing
             && now.since(*self.loaded_at.get_or_insert(now)) < PREPARATION_TIME;
@@ -108,9 +111,10 @@ impl Protocol {
             && self.loaded_at.is_none_or(|at| now.since(at) < PREPARATION_TIME)
     }
 
-    /// Whether the copy comes from files, and no other in-sync copy is running.
-    pub fn is_alone(&self) -> bool {
-        self.is_alone
+    /// Whether the copy comes from files, and every other in-sync copy is absent, or has more and
+    /// cannot be elected.
+    pub fn is_uncompared(&self) -> bool {
+        self.is_uncompared
     }
 
     /// Whether a witness suspects that this process has started from a running server's files.

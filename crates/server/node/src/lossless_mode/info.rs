@@ -8,8 +8,8 @@ use machine::{Instant, Level, Out};
 use std::fmt::Display;
 
 const UNCOMPARED: &str = "This node has started from its files, and waits for another in-sync \
-    copy, which may have later writes. Start the other servers. If they are lost, run holdfast \
-    lossless recover";
+    copy, which may have later writes. Start the other servers. If they are lost or cannot be \
+    elected, run holdfast lossless recover";
 const WITNESSES_CHANGED: &str = "The shard has other witnesses by now, and no majority of those \
     answers. Start them, or stop this server if it has been replaced";
 
@@ -99,7 +99,7 @@ impl LosslessMode {
         }
         line("lossless_copy", &self.copy.id());
         line("lossless_in_sync", &u8::from(self.is_in_sync()));
-        if self.protocol.is_alone() && self.is_in_sync() && !self.is_serving() {
+        if self.protocol.is_uncompared() && self.is_in_sync() && !self.is_serving() {
             line("lossless_uncompared", &1);
         }
         line("lossless_serving", &u8::from(cx.is_primary && self.is_serving()));
@@ -233,7 +233,7 @@ impl LosslessMode {
             let record = self.protocol.record()?;
             let members = addresses(&record.members);
             Some(("lost", format!("No copy of the in-sync set ({members}) is serving. {RECOVER}")))
-        } else if self.protocol.is_alone() && self.is_in_sync() {
+        } else if self.protocol.is_uncompared() && self.is_in_sync() {
             blocked(UNCOMPARED)
         } else if cx.is_primary {
             blocked("The witnesses have not confirmed this node as the primary")

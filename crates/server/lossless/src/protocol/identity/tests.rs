@@ -157,16 +157,52 @@ fn a_snapshot_waits_for_a_minute_after_a_replica_was_last_present() {
 }
 
 #[test]
-fn a_snapshot_waits_for_a_replica_that_is_saving_its_state_but_not_for_ever() {
-    for (millis, is_elected) in [(3000, false), (8000, true)] {
-        let mut shard = Shard::without(None);
+fn a_snapshot_waits_for_a_replica_that_has_more_and_cannot_be_elected_yet() {
+    for rule in [None, Some(Rule::Compare)] {
+        let mut shard = Shard::without(rule);
         let (replica, restored) = (shard.start(1, 99), shard.start(0, 10));
         shard.servers[replica].has_saved_state = false;
-        shard.run(millis);
+        shard.run(300_000);
+        assert_eq!(shard.is_elected(restored), rule.is_some());
         shard.servers[replica].has_saved_state = true;
-        shard.run(1000);
+        shard.run(2000);
+        let refusal = Event::NotElected(Motive::Vacancy, behind());
+        assert_eq!(shard.has_event(restored, &refusal), rule.is_none());
+    }
+}
+
+#[test]
+fn a_member_that_has_lost_its_copy_id_is_awaited_only_if_it_has_more() {
+    for (offset, is_elected) in [(10, true), (99, false)] {
+        let mut shard = Shard::without(None);
+        let (replica, restored) = (shard.start(1, offset), shard.start(0, 10));
+        shard.servers[replica].copy = CopyId(7);
+        shard.run(60_000);
         assert_eq!(shard.is_elected(restored), is_elected);
     }
+}
+
+#[test]
+fn a_member_that_cannot_be_elected_still_shows_that_a_copy_is_current() {
+    let mut shard = Shard::without(None);
+    let (replica, primary) = (shard.start(1, 10), shard.start(0, 10));
+    shard.servers[replica].has_saved_state = false;
+    shard.run(8000);
+    assert!(shard.is_elected(primary));
+}
+
+#[test]
+fn one_comparison_suffices_although_a_third_member_has_unacknowledged_writes() {
+    let three = "a 1.1 3 on 1@h:1@n1,2@h:2@n2,3@h:3@n3 1@w:1,2@w:2,3@w:3 -";
+    let mut shard = Shard::without(None).with_record(three);
+    let third = shard.start(1, 99);
+    let Member { copy, identity } = Record::parse(three).unwrap().members[2].clone();
+    let server = &mut shard.servers[third];
+    (server.copy, server.identity, server.has_saved_state) = (copy, identity, false);
+    shard.start(1, 10);
+    let primary = shard.start(0, 10);
+    shard.run(8000);
+    assert!(shard.is_elected(primary));
 }
 
 #[test]
