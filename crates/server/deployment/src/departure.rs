@@ -59,9 +59,9 @@ impl Reliance {
 /// Why a node has to stay.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Need {
-    /// All in-sync copies of its shard are stopping or gone.
+    /// Too few in-sync copies of its shard would remain to keep its data and to accept writes.
     Copy,
-    /// The same holds for at least half of a shard's witnesses.
+    /// At least half of a shard's witnesses are stopping or gone.
     Witness,
 }
 
@@ -89,7 +89,8 @@ impl Need {
                 && 2 * primary.witnesses.iter().filter(stays).count() <= primary.witnesses.len()
                 || own.is_retained && primary.is_changing_witnesses
         };
-        if is_copy(own) && !staying.iter().any(|peer| is_copy(peer)) {
+        let staying_copies = staying.iter().filter(|peer| is_copy(peer)).count();
+        if is_copy(own) && staying_copies < primary.unwrap_or(own).copies_to_stay() {
             Some(Need::Copy)
         } else {
             primaries.clone().any(lacks_witness).then_some(Need::Witness)

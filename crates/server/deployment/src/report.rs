@@ -212,6 +212,12 @@ impl Report {
         self.shard.is_some() || self.has_records
     }
 
+    /// How many copies of its shard have to stay while others stop. One of the declared copies may
+    /// always stop, because the shard could otherwise never be updated.
+    pub(crate) fn copies_to_stay(&self) -> usize {
+        usize::from(self.needed_copies).min(self.shape.replicas).max(1)
+    }
+
     /// Whether it is in no shard, and is known to have no data.
     pub(crate) fn is_empty_spare(&self) -> bool {
         self.shard.is_none() && !self.has_data && !self.is_starting

@@ -27,8 +27,8 @@ pub(crate) enum Rule {
     KeepWritable,
     /// A shard loses no surplus or exchanged copy while one of its servers is stopping.
     KeepSuccessor,
-    /// A node that is to stop safely stays while its shard has no other copy, or while the other
-    /// witnesses are no majority.
+    /// A node that is to stop safely stays while its shard has too few other copies, or while the
+    /// other witnesses are no majority.
     StayWhileNeeded,
     /// Settings are written only under a version that the majorities have reserved.
     ReserveFirst,

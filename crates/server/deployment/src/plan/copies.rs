@@ -16,13 +16,17 @@ pub(super) fn repair(layout: &Layout<'_>) -> Planned {
     add_replica(layout, |shard| shard.nodes().count())
 }
 
-/// Gives a replica to a shard whose servers all wait to stop. Without a spare, another shard has to
-/// give up a replica, because the data would otherwise be lost with those servers.
+/// Gives a replica to a shard that cannot do without its stopping servers. Without a spare, another
+/// shard has to give up a replica: one that it can do without, or any if data would be lost.
 pub(super) fn rescue<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
-    let is_ending = |shard: &&Shard<'o>| {
-        shard.primary.is_retained && shard.nodes().all(|node| node.is_stopping)
+    let staying = |shard: &Shard<'o>| shard.nodes().filter(|node| !node.is_stopping).count();
+    let short = layout.shards.iter().filter_map(|shard| {
+        let waiting = shard.nodes().find(|node| node.is_retained)?;
+        (staying(shard) < shard.primary.copies_to_stay()).then_some((shard, waiting))
+    });
+    let Some((shard, waiting)) = short.min_by_key(|(shard, _)| staying(shard)) else {
+        return Ok(());
     };
-    let Some(shard) = layout.shards.iter().find(is_ending) else { return Ok(()) };
     let stays = |node: &Node<'o>| !node.is_stopping && !node.is_witness_only;
     if let Some(node) = layout.free.iter().copied().find(|node| stays(node) && !node.is_starting) {
         return attach(node, shard.primary);
@@ -30,16 +34,21 @@ pub(super) fn rescue<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned
     // A replica that has just been removed is not free until it has saved its data.
     if let Some(node) = seen.members().find(|node| stays(node) && layout.shard_of(*node).is_none())
     {
-        return Err(Next::Wait(format!("Waiting for {node} to replace {}", shard.primary)));
+        return Err(Next::Wait(format!("Waiting for {node} to replace {waiting}")));
     }
-    let donors = layout.shards.iter().filter(|donor| stays(&donor.primary));
+    let may_give = |donor: &&Shard<'o>| {
+        let in_sync = donor.nodes().filter(|node| stays(node) && donor.is_in_sync(*node));
+        let has_surplus = in_sync.count() > donor.primary.copies_to_stay();
+        stays(&donor.primary) && (has_surplus || staying(shard) == 0)
+    };
+    let donors = layout.shards.iter().filter(may_give);
     let replicas = donors.map(|donor| Vec::from_iter(donor.replicas.iter().copied().filter(stays)));
     let Some(node) = replicas.max_by_key(Vec::len).and_then(|mut replicas| replicas.pop()) else {
-        let text = "is stopping with all copies of its shard, and no server can replace it";
-        return Err(Next::Problem(format!("{} {text}. Add a server", shard.primary)));
+        let text = "waits to stop, but its shard needs its copy, and no server can replace it";
+        return Err(Next::Problem(format!("{waiting} {text}. Add a server")));
     };
     let text = format!(
-        "Taking the replica {node} from its shard, because all copies of the shard of {} are \
+        "Taking the replica {node} from its shard, because too many copies of the shard of {} are \
          stopping",
         shard.primary
     );

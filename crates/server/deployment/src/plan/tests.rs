@@ -532,3 +532,32 @@ fn the_manager_replaces_the_nodes_that_wait_to_stop() {
     witnesses.expect("step: Making h1:1, h3:1, h5:1, h6:1, h7:1 the witnesses");
     World::formed(4, 2, 1).stopping(&[0, 2], true).expect("problem: h0:1 waits to stop");
 }
+
+/// Two shards of three copies, which need two to accept writes, and further spares.
+fn three_copies(count: usize) -> World {
+    World::formed(count, 2, 2).with_all(|report| {
+        report.needed_copies = 2;
+        report.witnesses.truncate(3);
+    })
+}
+
+#[test]
+fn a_stopping_node_stays_while_its_shard_needs_it_to_accept_writes() {
+    let stopping = |indexes: &[usize]| three_copies(6).stopping(indexes, false);
+    assert_eq!([stopping(&[3]).need(3), stopping(&[5]).need(5)], [None; 2]);
+    assert_eq!([stopping(&[3, 5]).need(3), stopping(&[3, 5]).need(5)], [Some(Need::Copy); 2]);
+    let syncing = stopping(&[5]).with(4, |replica| replica.is_in_sync = false);
+    assert_eq!(syncing.need(5), Some(Need::Copy));
+    // A shard that needs all its declared copies could otherwise never be updated.
+    let pair = World::formed(8, 4, 1).with_all(|report| report.needed_copies = 2);
+    assert_eq!(pair.stopping(&[7], false).need(7), None);
+}
+
+#[test]
+fn the_manager_keeps_a_shard_writable_whose_copies_wait_to_stop() {
+    let ending = |count| three_copies(count).stopping(&[4, 5], true);
+    ending(7).expect("step: Making h6:1 a replica of h3:1");
+    ending(6).expect("step: Taking the replica h2:1 from its shard");
+    // The other shard has no copy to spare.
+    ending(6).stopping(&[2], false).expect("problem: h4:1 waits to stop");
+}

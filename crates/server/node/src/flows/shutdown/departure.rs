@@ -33,7 +33,7 @@ impl Node {
             Need::of(&as_cluster_node(own), Vec::from_iter(others.map(as_cluster_node)).iter())
         };
         let why = match need {
-            Some(Need::Copy) => "all in-sync copies of its shard are stopping",
+            Some(Need::Copy) => "its shard would be left with too few in-sync copies",
             Some(Need::Witness) => "the witnesses that are not stopping are no majority",
             None => {
                 self.shut_down(exit, now, out);
