@@ -168,7 +168,7 @@ impl Node {
         out: &mut Out,
     ) {
         let (config, ids) = (&self.config.aof, &mut self.file_ids);
-        self.files.aof_mut().on_final_sync(ticket, result, config, ids, out);
+        self.files.aof_mut().remember_failed_fsync(ticket, result, config, ids, out);
         if !self.recovery.file_step(ticket, result, out) {
             return;
         }

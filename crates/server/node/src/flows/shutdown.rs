@@ -341,10 +341,11 @@ impl Node {
         if self.files.aof_mut().defer_exit() || self.awaits_pop_hold() {
             return;
         }
-        if self.files.aof_mut().sync_before_exit(&self.stream, out) {
+        let (config, ids) = (&self.config.aof, &mut self.file_ids);
+        if self.files.aof_mut().sync_before_exit(config, &self.stream, ids, out) {
             return self.pause.hold(hold::SHUTDOWN, true);
         }
-        self.files.aof_mut().finish(&self.config.aof, &self.stream, &mut self.file_ids, out);
+        self.files.aof_mut().finish(&self.stream, out);
         out.log(Level::Warning, format_args!("Holdfast is now ready to exit, bye bye..."));
         out.act(Action::Exit { status: 0 });
     }

@@ -281,9 +281,12 @@ impl Aof {
         now: Now,
         out: &mut Out,
     ) -> AofAction {
+        self.remember_failed_fsync(ticket, result, config, ids, out);
         if self.final_sync == Some(ticket) {
-            self.on_final_sync(ticket, result, config, ids, out);
             return AofAction::Exit;
+        } else if self.final_sync.is_some() && self.is_starting() {
+            // A server that began to serve now would replace the record of its last shutdown.
+            return AofAction::Wait;
         }
         if let Some(writer) = &mut self.writer {
             match writer.step(ticket, result, out) {
@@ -347,7 +350,7 @@ impl Aof {
                     Step::Foreign => AofAction::Foreign,
                     Step::Pending => AofAction::Wait,
                     Step::Failed(why) => {
-                        if chain.is_at_fsync() {
+                        if chain.pending_fsync().is_some() {
                             self.fsync_marker.set(ids.next(), config, out);
                         }
                         self.open_failed(why, file, result, out)
@@ -374,8 +377,8 @@ impl Aof {
         }
     }
 
-    /// Handles a completed file operation, which may be the fsync of a shutdown.
-    pub(crate) fn on_final_sync(
+    /// Handles a completed file operation, which may be the last fsync of a file.
+    pub(crate) fn remember_failed_fsync(
         &mut self,
         ticket: Ticket,
         result: &Result<FileOutput, FileError>,
@@ -383,7 +386,7 @@ impl Aof {
         ids: &mut FileIds,
         out: &mut Out,
     ) {
-        if self.final_sync == Some(ticket) && result.is_err() {
+        if self.fsync_marker.take_watched(ticket) && result.is_err() {
             self.fsync_marker.set(ids.next(), config, out);
         }
     }
@@ -444,7 +447,7 @@ impl Aof {
     fn drop_writer(&mut self, out: &mut Out) {
         if let Some(writer) = self.writer.take() {
             self.batches = writer.next() - 1;
-            writer.close(out);
+            writer.close(&mut self.fsync_marker, out);
         }
     }
 
@@ -535,37 +538,51 @@ impl Aof {
         self.exit_deferred
     }
 
-    /// Starts an fsync that the exit has to wait for, so that its failure is not lost with the
-    /// process. Returns whether there was a need for one.
-    pub(crate) fn sync_before_exit(&mut self, stream: &ReplicationStream, out: &mut Out) -> bool {
-        let is_dirty = |writer: &&mut AofWriter| !writer.is_synced() || writer.is_behind(stream);
-        let writer = self.writer.as_mut().filter(is_dirty).filter(|_| self.final_sync.is_none());
-        let Some(writer) = writer else { return false };
-        self.final_sync = Some(writer.finish(stream, FileOwner::Aof, out));
-        true
-    }
-
-    /// Writes and fsyncs everything at shutdown.
-    pub(crate) fn finish(
+    /// Starts the fsyncs that the exit has to wait for, so that a failure is not lost with the
+    /// process. Returns whether there was a need for any.
+    pub(crate) fn sync_before_exit(
         &mut self,
         config: &config::Aof,
         stream: &ReplicationStream,
         ids: &mut FileIds,
         out: &mut Out,
-    ) {
+    ) -> bool {
+        if self.final_sync.is_some() {
+            return false;
+        }
+        let is_dirty = |writer: &&mut AofWriter| !writer.is_synced() || writer.is_behind(stream);
+        if let Some(writer) = self.writer.as_mut().filter(is_dirty) {
+            let marker = &mut self.fsync_marker;
+            self.final_sync = Some(writer.finish(stream, FileOwner::Aof, marker, out));
+        } else if self.is_starting() {
+            self.sync_found_files(config, ids, out);
+        }
+        self.final_sync.is_some()
+    }
+
+    /// If the previous process was killed, its last writes may not be on disk yet.
+    fn sync_found_files(&mut self, config: &config::Aof, ids: &mut FileIds, out: &mut Out) {
+        if let Stage::Opening(chain, _) = &self.stage
+            && let Some(fsync) = chain.pending_fsync()
+        {
+            self.fsync_marker.watch(fsync);
+        }
+        let is_single = matches!(self.stage, Stage::LoadingSingle);
+        for path in if is_single { vec![config.filename.clone()] } else { self.parts(config) } {
+            let file = ids.next();
+            // Opening it for appending would create a missing file.
+            FileOwner::Unawaited.submit(FileOp::Open { file, path, mode: OpenMode::Read }, out);
+            let fsync = FileOwner::Aof.submit(FileOp::Sync { file }, out);
+            self.fsync_marker.watch(fsync);
+            self.final_sync = Some(fsync);
+        }
+    }
+
+    /// Writes and fsyncs everything at shutdown.
+    pub(crate) fn finish(&mut self, stream: &ReplicationStream, out: &mut Out) {
         if let Some(writer) = &mut self.writer {
             out.log(Level::Notice, format_args!("Calling fsync() on the AOF file."));
-            writer.finish(stream, FileOwner::Unawaited, out);
-        } else if self.is_starting() {
-            // If the previous process was killed, its last writes may not be on disk yet.
-            let single = matches!(self.stage, Stage::LoadingSingle);
-            for path in if single { vec![config.filename.clone()] } else { self.parts(config) } {
-                let file = ids.next();
-                // Opening it for appending would create a missing file.
-                let open = FileOp::Open { file, path, mode: OpenMode::Read };
-                FileOwner::Unawaited.submit(open, out);
-                FileOwner::Unawaited.submit(FileOp::Sync { file }, out);
-            }
+            writer.finish(stream, FileOwner::Unawaited, &mut self.fsync_marker, out);
         }
     }
 
@@ -573,15 +590,16 @@ impl Aof {
     /// for the returned ticket.
     pub(crate) fn sync_all(&mut self, stream: &ReplicationStream, out: &mut Out) -> Option<Ticket> {
         let on = self.is_on();
-        let writer = self.writer.as_mut().filter(|_| on);
-        self.final_sync = writer.map(|writer| writer.finish(stream, FileOwner::Recovery, out));
+        let (writer, marker) = (self.writer.as_mut().filter(|_| on), &mut self.fsync_marker);
+        self.final_sync =
+            writer.map(|writer| writer.finish(stream, FileOwner::Recovery, marker, out));
         self.final_sync
     }
 
     /// Disables the AOF and leaves its files in place.
     pub(crate) fn stop(&mut self, stream: &ReplicationStream, out: &mut Out) {
         if let Some(writer) = &mut self.writer {
-            writer.finish(stream, FileOwner::Unawaited, out);
+            writer.finish(stream, FileOwner::Aof, &mut self.fsync_marker, out);
         }
         self.drop_writer(out);
         match std::mem::take(&mut self.rewrite) {

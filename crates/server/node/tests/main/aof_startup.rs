@@ -60,6 +60,44 @@ fn an_fsync_that_fails_at_startup_or_shutdown_is_remembered_too() {
 }
 
 #[test]
+fn an_fsync_that_fails_in_a_shutdown_during_the_loading_is_remembered() {
+    let mut d = Deployment::loaded(1, 1, |config| {
+        config.aof = Aof { on: true, fsync: "always".into(), ..Aof::default() };
+        config.rdb.key_load_delay = 1_000_000;
+    });
+    // Only the keys of a base are loaded slowly.
+    d.ask(0, "CONFIG SET rdbcompression no");
+    for key in 0..10 {
+        d.ask(0, &format!("SET {key} {}", "x".repeat(2000)));
+    }
+    d.ask_all(0, &["SET first 1", "BGREWRITEAOF"]);
+    d.world.run_for(Span::secs(1));
+    d.ask_all(0, &["CONFIG SET appendfsync no", "SET unsynced 1"]);
+    d.world.kill(d.machines[0]);
+    d.world.fail_disk(d.hosts[0], true);
+    d.start_again(0);
+    d.world.run_for(Span::millis(100));
+    d.sent(0, "SHUTDOWN");
+    assert_eq!(d.world.exit_status(d.machines[0]), Some(0));
+    assert_eq!(d.logged(0, "DB loaded from"), 0);
+    d.world.fail_disk(d.hosts[0], false);
+    d.restart(0);
+    assert_durable(&mut d);
+}
+
+#[test]
+fn the_last_fsync_of_an_aof_that_is_turned_off_is_remembered_too() {
+    let mut d = server(1);
+    d.ask_all(0, &["CONFIG SET appendfsync no", "SET unsynced 1"]);
+    d.world.fail_disk(d.hosts[0], true);
+    d.ask(0, "CONFIG SET appendonly no");
+    d.world.run_for(Span::millis(100));
+    d.world.fail_disk(d.hosts[0], false);
+    d.restart(0);
+    assert_durable(&mut d);
+}
+
+#[test]
 fn the_marker_of_a_failed_fsync_causes_one_rewrite() {
     let mut d = server(1);
     d.world.write_file(d.hosts[0], MARKER, b"");

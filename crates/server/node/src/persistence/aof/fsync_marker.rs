@@ -7,22 +7,34 @@
 
 use crate::config;
 use crate::file_owner::FileOwner;
-use machine::{FileId, FileOp, OpenMode, Out};
+use machine::{FileId, FileOp, OpenMode, Out, Ticket};
 
 /// Whether the marker exists.
 #[derive(Default)]
 pub(super) struct FsyncMarker {
     is_set: bool,
+    /// The running fsyncs whose results no writer examines.
+    watched: Vec<Ticket>,
 }
 
 impl FsyncMarker {
     /// The marker as the AOF directory has it, whose files have these names.
     pub(super) fn among(names: &[String], config: &config::Aof) -> Self {
-        FsyncMarker { is_set: names.contains(&name(config)) }
+        FsyncMarker { is_set: names.contains(&name(config)), watched: Vec::new() }
     }
 
     pub(super) fn is_set(&self) -> bool {
         self.is_set
+    }
+
+    /// Makes the failure of this fsync set the marker.
+    pub(super) fn watch(&mut self, fsync: Ticket) {
+        self.watched.push(fsync);
+    }
+
+    /// Whether a completed file operation is such an fsync.
+    pub(super) fn take_watched(&mut self, ticket: Ticket) -> bool {
+        self.watched.extract_if(.., |fsync| *fsync == ticket).count() > 0
     }
 
     /// Creates the marker. `file` is an ID that is not in use.

@@ -59,9 +59,9 @@ impl OpSequence {
         self.ops.is_empty()
     }
 
-    /// Whether the current operation is an fsync.
-    pub(super) fn is_at_fsync(&self) -> bool {
-        self.is_at_fsync
+    /// The ticket of the current operation, if that is an fsync.
+    pub(super) fn pending_fsync(&self) -> Option<Ticket> {
+        self.is_at_fsync.then_some(self.ticket)
     }
 
     fn next(&mut self, out: &mut Out) -> bool {

@@ -5,6 +5,7 @@
 //! `appendfsync`.
 
 use super::checksums::Checksums;
+use super::fsync_marker::FsyncMarker;
 use super::offset_annotation::{self, Position};
 use crate::file_owner::FileOwner;
 use crate::replication_stream::ReplicationStream;
@@ -147,7 +148,10 @@ impl AofWriter {
     }
 
     /// Closes the files.
-    pub(super) fn close(self, out: &mut Out) {
+    pub(super) fn close(self, marker: &mut FsyncMarker, out: &mut Out) {
+        if let Some(sync) = self.sync {
+            marker.watch(sync.ticket);
+        }
         let retired = self.retired.map(|(file, _)| file);
         for file in retired.into_iter().chain([self.file]) {
             FileOwner::Aof.submit(FileOp::Close { file }, out);
@@ -436,15 +440,18 @@ impl AofWriter {
         &mut self,
         stream: &ReplicationStream,
         owner: FileOwner,
+        marker: &mut FsyncMarker,
         out: &mut Out,
     ) -> Ticket {
         self.write(stream, None, out);
         self.append_checksum(out);
         if let Some((file, _)) = self.retired {
-            FileOwner::Aof.submit(FileOp::Sync { file }, out);
+            marker.watch(FileOwner::Aof.submit(FileOp::Sync { file }, out));
         }
         self.release(out);
-        owner.submit(FileOp::Sync { file: self.file }, out)
+        let last = owner.submit(FileOp::Sync { file: self.file }, out);
+        marker.watch(last);
+        last
     }
 
     /// Handles a completed file operation.
