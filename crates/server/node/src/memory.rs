@@ -5,11 +5,13 @@
 //! from the event-loop iteration's budget, and the rest at the end of this and later iterations.
 //! The node's eviction code performs the deletions.
 
+mod allowance;
 mod defrag;
 mod doctor;
 mod info;
 mod oom_score;
 
+pub(crate) use allowance::{Allowance, is_far_above, with_slack};
 use defrag::Defragmenter;
 pub(crate) use info::MemoryStats;
 pub(crate) use oom_score::{OomScore, ScoreResult};

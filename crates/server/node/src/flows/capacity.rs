@@ -4,18 +4,11 @@
 //! becomes the primary without that, it keeps the keys until the manager has moved the role on.
 //! The default limit of a deployment never evicts the keys that a primary has begun with.
 
+use crate::memory::{Allowance, is_far_above, with_slack};
 use crate::node::Node;
 use lossless::MemoryUse;
 use machine::{Level, Out};
 use replication::{Replica, ReplicaState};
-
-/// A full cache exceeds its limit by less than this fraction. A raised limit leaves as much room
-/// for new writes.
-const SLACK_DIVISOR: u64 = 16;
-
-fn is_far_above(used: u64, limit: u64) -> bool {
-    used > limit.saturating_add(limit / SLACK_DIVISOR)
-}
 
 impl Node {
     /// This server's memory as of the last measurement.
@@ -57,16 +50,30 @@ impl Node {
     }
 
     /// Raises the limit of a server that starts to be a deployment's primary, and has more data
-    /// than the limit allows.
+    /// than the limit allows. A replica only notes its [`Allowance`] for that time.
     pub(super) fn protect_inherited_keys(&mut self, out: &mut Out) {
         let is_default = self.config.has_deployment_default("maxmemory");
         if !(self.is_member() || is_default) || self.config.memory.limit == 0 {
             return;
         }
         self.count_memory(out);
-        let MemoryUse { used, limit } = self.memory_use();
+        let own @ MemoryUse { used, limit } = self.memory_use();
+        let allowance = is_default.then(|| Allowance::update(self.recovery.allowance_mut(), own));
+        if self.role.is_replicating() {
+            return;
+        }
+        let raised = match allowance {
+            // With further room for new writes, a full cache would grow at each failover.
+            Some(bytes) if !is_far_above(used, limit.max(bytes)) => {
+                bytes.clamp(used, with_slack(used))
+            }
+            _ if is_far_above(used, limit) => with_slack(used),
+            _ => limit,
+        };
+        if raised > limit {
+            self.memory.set_raised_limit(raised);
+        }
         if is_far_above(used, limit) {
-            self.memory.set_raised_limit(used + used / SLACK_DIVISOR);
             let advice = if is_default {
                 "Keeping the keys, because that limit is only a default. Set maxmemory, or give \
                  the server more memory."
@@ -78,9 +85,6 @@ impl Node {
                 Level::Warning,
                 format_args!("maxmemory is {limit} bytes, and this primary has {used}. {advice}"),
             );
-        } else if is_default && used > limit {
-            // With room for new writes, a full cache would grow at each failover.
-            self.memory.set_raised_limit(used);
         }
     }
 
@@ -92,10 +96,13 @@ impl Node {
         let online: Vec<&Replica> =
             replicas.filter(|replica| replica.stage == ReplicaState::Online).collect();
         let is_copy_missing = (online.len() as u64) < self.config.deployment.replicas;
-        self.role.is_primary()
-            && own.used > own.limit
-            && (self.config.has_deployment_default("maxmemory")
-                || is_copy_missing
-                || online.iter().any(|copy| own.fits_better_in(copy.max_memory)))
+        let is_needed = if self.config.has_deployment_default("maxmemory") {
+            with_slack(own.used) > own.limit
+        } else {
+            own.used > own.limit
+                && (is_copy_missing
+                    || online.iter().any(|copy| own.fits_better_in(copy.max_memory)))
+        };
+        self.role.is_primary() && is_needed
     }
 }

@@ -37,7 +37,7 @@ impl Node {
         if changed {
             self.memory.set_raised_limit(0);
             // A running server that is adopted gets its first limit.
-            if self.config.has_deployment_default("maxmemory") && self.role.is_primary() {
+            if self.config.has_deployment_default("maxmemory") && !self.recovery.is_loading() {
                 self.protect_inherited_keys(out);
             }
         }

@@ -23,6 +23,7 @@ impl Node {
         }
         self.record_start(now);
         self.stream.forget_own_writes();
+        self.protect_inherited_keys(out);
         if self.role.is_replicating() {
             if !self.recovery.starts_as_replica() {
                 // It was replaced while it was loading.
@@ -33,7 +34,6 @@ impl Node {
             self.identify_restored_data();
         } else {
             self.begin_role_check(now, out);
-            self.protect_inherited_keys(out);
             self.recovery.classify(
                 &self.stream,
                 !self.data.keyspace.is_empty(),

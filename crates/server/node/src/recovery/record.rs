@@ -6,6 +6,7 @@
 
 use super::group::Group;
 use crate::config::Config;
+use crate::memory::Allowance;
 use authority::restart::Retained;
 use replication::{ReplicationId, ReplicationIds, Target};
 use std::fmt;
@@ -111,6 +112,8 @@ pub(super) struct Record {
     pub(super) final_offset: Option<u64>,
     /// The identity of the directory, which shows whether it has been copied.
     pub(super) directory: Option<u64>,
+    /// In a deployment, the memory that the node may use in spite of its default `maxmemory`.
+    pub(super) allowance: Option<Allowance>,
 }
 
 /// Why a file is not a record.
@@ -185,6 +188,10 @@ impl Record {
             "dump-from-sync" => self.dump_from_sync = true,
             "awaits-takeover" => self.awaits_takeover = true,
             "directory" => self.directory = Some(number(words, 1)?),
+            "memory-allowance" => {
+                self.allowance =
+                    Some(Allowance { limit: number(words, 1)?, bytes: number(words, 2)? });
+            }
             "final-offset" => self.final_offset = Some(number(words, 1)?),
             "restore" => self.restore = Some(number(words, 1)?),
             "shutdown" => {
@@ -255,6 +262,9 @@ impl fmt::Display for Record {
         }
         if self.awaits_takeover {
             writeln!(f, "awaits-takeover")?;
+        }
+        if let Some(Allowance { limit, bytes }) = self.allowance {
+            writeln!(f, "memory-allowance {limit} {bytes}")?;
         }
         self.directory.iter().try_for_each(|identity| writeln!(f, "directory {identity}"))?;
         self.restore.iter().try_for_each(|id| writeln!(f, "restore {id}"))?;
@@ -328,6 +338,14 @@ mod tests {
         let record = Record::parse(text.as_bytes()).expect("a record");
         assert!(record.monitored && record.dump_from_sync && record.lost_file.is_some());
         assert_eq!(record.newest, Some(DataFile::Aof));
+        assert_eq!(record.to_string(), text);
+    }
+
+    #[test]
+    fn the_memory_allowance_is_written_as_it_was_read() {
+        let text = SECOND.replace("shutdown", "memory-allowance 700 731\nshutdown");
+        let record = Record::parse(text.as_bytes()).expect("a record");
+        assert_eq!(record.allowance, Some(Allowance { limit: 700, bytes: 731 }));
         assert_eq!(record.to_string(), text);
     }
 

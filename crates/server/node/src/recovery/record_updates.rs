@@ -2,6 +2,7 @@
 
 use super::{DataFile, Recovery};
 use crate::config::Config;
+use crate::memory::Allowance;
 use authority::restart::Mode;
 use machine::{FileError, FileOutput, Instant, Out, Ticket};
 use replication::{ReplicationIds, Target};
@@ -96,6 +97,10 @@ impl Recovery {
         }
         disk.record.replicas = self.roster.replicas();
         disk.record.replica_count = disk.record.replicas.len();
+    }
+
+    pub(crate) fn allowance_mut(&mut self) -> &mut Option<Allowance> {
+        &mut self.disk.record.allowance
     }
 
     /// Lets a failed write of the record be repeated.
