@@ -1,5 +1,8 @@
 //! Constants shared by servers and Sentinels.
 
+use alloc::format;
+use alloc::string::String;
+
 /// Sentinels subscribe to this channel on every server that they monitor.
 pub const HELLO_CHANNEL: &str = "__sentinel__:hello";
 
@@ -45,6 +48,12 @@ impl core::fmt::Display for Heartbeat {
 /// Published like [`SHUTDOWN_NOTICE`] by a primary that shuts down with FAILOVER, followed by the
 /// start of the ID of the Sentinel that is to replace it.
 pub const FAILOVER_NOTICE: &str = "failover ";
+
+/// The client name of the Sentinel with this ID, on its Pub/Sub connection or on the other one.
+pub fn client_name(id: &str, is_pubsub: bool) -> String {
+    let kind = if is_pubsub { "pubsub" } else { "cmd" };
+    format!("sentinel-{}-{kind}", id.get(..8).unwrap_or_default())
+}
 
 /// Begins the first client name that a Sentinel sets on a connection, and ends with the ID that it
 /// expects there: a server's group ID, or another Sentinel's ID. A Holdfast process with another ID

@@ -3,11 +3,15 @@
 //! Every write that a cut-off primary acknowledges is lost in the failover. The primary counts
 //! itself as cut off while its replicas, and enough Sentinels to elect a leader, are silent. A peer
 //! that closes its connection has been stopped and joins no failover, so it is not silent.
+//!
+//! The rule *silence outlasts a restart*: a restarted primary counts the Sentinels of its previous
+//! process as silent, unless they answer or refuse its [role check](crate::recovery).
 
 use machine::{CloseReason, Instant, Level, NetError, Out, Span};
 use session::Session;
 use std::collections::BTreeMap;
-use wire::sentinel::Heartbeat;
+use std::fmt;
+use wire::sentinel::{Heartbeat, client_name};
 
 /// A replica acknowledges every second, and a Sentinel sends two heartbeats in that time.
 const MAX_SILENCE: Span = Span::secs(2);
@@ -20,6 +24,8 @@ const MIN_RETURN: Span = Span::millis(250);
 const STALL: Span = Span::secs(1);
 /// How long its peers then get to be heard.
 const EXCUSE: Span = Span::millis(1500);
+/// A client chooses its name, and must not make the restart record too long to be read.
+const MAX_NAME: usize = 64;
 
 /// When a primary last heard from its replicas and from each Holdfast Sentinel.
 #[derive(Default)]
@@ -36,10 +42,43 @@ pub(crate) struct Isolation {
     is_cut_off: bool,
 }
 
+/// The Sentinels that could replace a primary, as its restart record has them.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Electorate {
+    size: Heartbeat,
+    /// Their client names.
+    sentinels: Vec<String>,
+    is_cut_off: bool,
+}
+
+impl Electorate {
+    /// Parses the words of the text form.
+    pub(crate) fn parse(words: &[&str]) -> Option<Self> {
+        let [voters, votes_needed, state, sentinels @ ..] = words else { return None };
+        Some(Electorate {
+            size: Heartbeat {
+                voters: voters.parse().ok()?,
+                votes_needed: votes_needed.parse().ok()?,
+            },
+            sentinels: sentinels.iter().map(|name| String::from(*name)).collect(),
+            is_cut_off: *state == "silent",
+        })
+    }
+}
+
+impl fmt::Display for Electorate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Heartbeat { voters, votes_needed } = self.size;
+        let state = if self.is_cut_off { "silent" } else { "heard" };
+        write!(f, "{voters} {votes_needed} {state} {}", self.sentinels.join(" "))
+    }
+}
+
 /// When a peer was last heard.
 struct Contact {
-    /// The time of its last message that counts, and of its last message.
-    heard: Instant,
+    /// The time of its last message that counts; `None` if only the previous process has had one.
+    heard: Option<Instant>,
+    /// The time of its last message.
     received: Instant,
     /// The time of its first message after a silence.
     returned: Instant,
@@ -48,11 +87,15 @@ struct Contact {
 
 impl Contact {
     fn new(at: Instant) -> Self {
-        Contact { heard: at, received: at, returned: at, is_stopped: false }
+        Contact { heard: Some(at), ..Contact::unheard(at) }
+    }
+
+    fn unheard(now: Instant) -> Self {
+        Contact { heard: None, received: now, returned: now, is_stopped: false }
     }
 
     fn is_silent(&self, now: Instant) -> bool {
-        !self.is_stopped && now.since(self.heard) >= MAX_SILENCE
+        !self.is_stopped && self.heard.is_none_or(|at| now.since(at) >= MAX_SILENCE)
     }
 
     /// Takes the time of the peer's last message on one of its connections.
@@ -64,7 +107,7 @@ impl Contact {
             self.returned = at;
         }
         if !self.is_silent(at) || at.since(self.returned) >= MIN_RETURN {
-            (self.heard, self.is_stopped) = (at, false);
+            (self.heard, self.is_stopped) = (Some(at), false);
         }
     }
 
@@ -85,6 +128,47 @@ impl Isolation {
     /// Forgets all peers, because this server is not an asynchronous primary.
     pub(crate) fn reset(&mut self) {
         *self = Isolation::default();
+    }
+
+    /// What the next process has to know, if the running peers could replace this primary.
+    pub(crate) fn electorate(&self) -> Option<Electorate> {
+        let size = self.electorate?;
+        let running = self.sentinels.values().filter(|contact| !contact.is_stopped).count();
+        let is_replaceable = self.sentinels.len() >= MIN_SENTINELS
+            && running >= size.votes_needed.into()
+            && self.replicas.is_some();
+        is_replaceable.then(|| Electorate {
+            size,
+            sentinels: self
+                .sentinels
+                .keys()
+                .filter(|name| name.len() <= MAX_NAME)
+                .cloned()
+                .collect(),
+            is_cut_off: self.is_cut_off,
+        })
+    }
+
+    /// Takes over the peers of the previous process. A primary that was shut down in contact with
+    /// them does not, because their hosts may have been shut down next.
+    pub(crate) fn inherit(&mut self, saved: Electorate, was_shut_down: bool, now: Instant) {
+        if was_shut_down && !saved.is_cut_off {
+            return;
+        }
+        self.electorate.get_or_insert(saved.size);
+        self.replicas.get_or_insert(Contact::unheard(now));
+        for name in saved.sentinels {
+            self.sentinels.entry(name).or_insert(Contact::unheard(now));
+        }
+    }
+
+    /// The host of the Sentinel with this ID has responded after a restart. Until that Sentinel
+    /// sends a heartbeat, it counts as stopped: it may no longer monitor this primary.
+    pub(crate) fn on_reached(&mut self, sentinel_id: &str) {
+        let contact = self.sentinels.get_mut(&client_name(sentinel_id, true));
+        if let Some(contact) = contact.filter(|contact| contact.heard.is_none()) {
+            contact.is_stopped = true;
+        }
     }
 
     /// The operator has declared that this primary is to serve without the peers that it has lost.
@@ -126,17 +210,20 @@ impl Isolation {
         }
         let silent = self.sentinels.values().filter(|contact| contact.is_silent(now)).count();
         let all = self.sentinels.len();
+        // A stall does not explain why this process has never heard from a replica.
+        let is_excused = now < self.excused_until
+            && self.replicas.as_ref().is_some_and(|contact| contact.heard.is_some());
         let is_cut_off = all >= MIN_SENTINELS
             && self.electorate.is_some_and(|known| silent >= known.votes_needed.into())
             && self.replicas.as_ref().is_some_and(|contact| contact.is_silent(now))
-            && (self.is_cut_off || self.excused_until <= now);
+            && (self.is_cut_off || !is_excused);
         if std::mem::replace(&mut self.is_cut_off, is_cut_off) == is_cut_off {
             return;
         }
         if is_cut_off {
             let text = format_args!(
                 "Rejecting writes with NOREPLICAS: all replicas and {silent} of {all} Sentinels \
-                 have been silent for 2 s, and may replace this primary. Check the network. If \
+                 are silent, and may replace this primary. Check the network. If \
                  their hosts are lost, send REPLICAOF NO ONE to this server"
             );
             out.log(Level::Warning, text);

@@ -258,9 +258,8 @@ impl Sentinel {
             encode(&[name("CLIENT"), "SETNAME", &expectation], &mut bytes);
             requests.push(Request::Expectation);
         }
-        let kind = if channel { "pubsub" } else { "cmd" };
-        let id = self.settings.id.get(..8).unwrap_or_default();
-        encode(&[name("CLIENT"), "SETNAME", &format!("sentinel-{id}-{kind}")], &mut bytes);
+        let client_name = wire::sentinel::client_name(&self.settings.id, channel);
+        encode(&[name("CLIENT"), "SETNAME", &client_name], &mut bytes);
         if channel {
             encode(&[name("SUBSCRIBE"), HELLO_CHANNEL], &mut bytes);
         }

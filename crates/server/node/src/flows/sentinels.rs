@@ -140,14 +140,19 @@ impl Node {
     /// Checks whether this primary is [cut off](crate::isolation). Called from cron.
     pub(crate) fn check_isolation(&mut self, now: Now, out: &mut Out) {
         if !self.role.is_primary() || self.needs_witness_lease() {
-            return self.isolation.reset();
+            self.isolation.reset();
+        } else if !self.recovery.role_check().is_on() {
+            let replicas = self.replica_links.replicas().iter().map(|(_, replica)| replica);
+            let online = replicas.filter(|replica| replica.stage == ReplicaState::Online);
+            let replica_heard = online.map(|replica| replica.last_seen).max();
+            let mut isolation = std::mem::take(&mut self.isolation);
+            isolation.check(self.sentinels(), replica_heard, now.mono, out);
+            self.isolation = isolation;
         }
-        let replicas = self.replica_links.replicas().iter().map(|(_, replica)| replica);
-        let online = replicas.filter(|replica| replica.stage == ReplicaState::Online);
-        let replica_heard = online.map(|replica| replica.last_seen).max();
-        let mut isolation = std::mem::take(&mut self.isolation);
-        isolation.check(self.sentinels(), replica_heard, now.mono, out);
-        self.isolation = isolation;
+        // Until then, the record has to keep describing the previous process.
+        if !self.recovery.is_loading() && !self.recovery.role_check().is_on() {
+            self.recovery.group_mut().set_electorate(self.isolation.electorate());
+        }
     }
 }
 
@@ -179,6 +184,12 @@ impl Node {
             );
             self.pause.hold(hold::ROLE, true);
         }
+        if let Some(saved) = self.recovery.group_mut().electorate().filter(|_| !is_exempt).cloned()
+        {
+            let was_shut_down = self.recovery.was_shut_down() == Some(true);
+            self.isolation.inherit(saved, was_shut_down, now.mono);
+            self.check_isolation(now, out);
+        }
     }
 
     /// Whether Sentinels know this server by that address.
@@ -194,11 +205,11 @@ impl Node {
         if !self.recovery.role_check().is_on() {
             return;
         }
-        let Some(successor) = self.recovery.role_check_mut().finish(now.mono, out) else { return };
+        let Some(finding) = self.recovery.role_check_mut().finish(now.mono, out) else { return };
         self.pause.hold(hold::ROLE, false);
         let is_primary = !self.role.is_replica() && self.lossless.tenure().is_none();
         // The Sentinels may have the run ID of a process that could not save its restart record.
-        let successor = successor.filter(|address| !self.is_own_address(address));
+        let successor = finding.successor.filter(|address| !self.is_own_address(address));
         if let Some(primary) = successor.filter(|_| is_primary && !self.recovery.is_closing()) {
             let text = format_args!(
                 "This server is configured as a primary, but its Sentinels have made {}:{} the \
@@ -212,7 +223,9 @@ impl Node {
             if has_shard_data {
                 self.protect_shard_data();
             }
-            self.update_gates();
         }
+        finding.reached.iter().for_each(|sentinel| self.isolation.on_reached(sentinel));
+        self.check_isolation(now, out);
+        self.update_gates();
     }
 }

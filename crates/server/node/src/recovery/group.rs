@@ -1,6 +1,7 @@
 //! What a server remembers of its Sentinel deployment, so that it recognises that at any address.
 
 use super::Recovery;
+use crate::isolation::Electorate;
 use replication::Target;
 use std::fmt;
 use std::num::NonZeroU64;
@@ -23,6 +24,7 @@ pub(crate) struct Group {
     /// The ID before the last REPLICAOF, which this server's replicas and Sentinels may still have.
     previous: Option<GroupId>,
     watch: Option<Watch>,
+    electorate: Option<Electorate>,
 }
 
 /// The Sentinels whose hello messages this process has received.
@@ -60,6 +62,14 @@ impl Group {
 
     pub(crate) fn forget_sentinels(&mut self) {
         self.watch = None;
+    }
+
+    pub(crate) fn electorate(&self) -> Option<&Electorate> {
+        self.electorate.as_ref()
+    }
+
+    pub(crate) fn set_electorate(&mut self, electorate: Option<Electorate>) {
+        self.electorate = electorate;
     }
 
     /// Notes a hello message that a Sentinel has published on the process `run_id`.
@@ -115,6 +125,7 @@ impl Group {
                 sentinels.push((id.into(), address));
                 sentinels.truncate(MAX_SENTINELS);
             }
+            ["electorate", ref words @ ..] => self.electorate = Some(Electorate::parse(words)?),
             _ => {}
         }
         Some(())
@@ -127,6 +138,7 @@ impl fmt::Display for Group {
             let previous = self.previous.map(|id| format!(" {id:016x}")).unwrap_or_default();
             writeln!(f, "group {id:016x}{previous}")?;
         }
+        self.electorate.iter().try_for_each(|electorate| writeln!(f, "electorate {electorate}"))?;
         let Some(Watch { name, epoch, primary, run_id, sentinels }) = &self.watch else {
             return Ok(());
         };

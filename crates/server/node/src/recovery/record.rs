@@ -342,6 +342,17 @@ mod tests {
     }
 
     #[test]
+    fn the_electorate_is_written_as_it_was_read() {
+        for state in ["heard", "silent"] {
+            let names =
+                "sentinel-0a1b2c3d-pubsub sentinel-4e5f6a7b-pubsub sentinel-8c9d0e1f-pubsub";
+            let lines = format!("db-1 6379\nelectorate 3 2 {state} {names}\n");
+            let text = SECOND.replace("db-1 6379\n", &lines);
+            assert_eq!(Record::parse(text.as_bytes()).expect("a record").to_string(), text);
+        }
+    }
+
+    #[test]
     fn the_memory_allowance_is_written_as_it_was_read() {
         let text = SECOND.replace("shutdown", "memory-allowance 700 731\nshutdown");
         let record = Record::parse(text.as_bytes()).expect("a record");

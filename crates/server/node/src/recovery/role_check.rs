@@ -7,7 +7,7 @@ use super::Recovery;
 use super::group::Watch;
 use connector::ConnectAttempt;
 use lossless::LinkOptions;
-use machine::{ConnId, Event, Instant, Out, Peer, Span, Token};
+use machine::{ConnId, Event, Instant, NetError, Out, Peer, Span, Token};
 use replication::Target;
 use std::net::IpAddr;
 use wire::request::encode;
@@ -38,7 +38,17 @@ struct Check {
     links: Vec<Link>,
     /// The highest config epoch that has been reported, and the successor in it.
     newest: Option<(u64, Option<Target>)>,
+    /// The IDs of the Sentinels whose hosts have accepted or refused the connection.
+    reached: Vec<String>,
     deadline: Instant,
+}
+
+/// The result of the check.
+pub(crate) struct Finding {
+    /// The server that the Sentinels have made the primary instead.
+    pub(crate) successor: Option<Target>,
+    /// The IDs of the Sentinels from which no partition separates this server.
+    pub(crate) reached: Vec<String>,
 }
 
 enum Link {
@@ -87,8 +97,9 @@ impl RoleCheck {
         };
         let links = watch.sentinels.iter().enumerate().map(connect).collect();
         let (replies, deadline) = (options.credentials.len() + 3, now + TIMEOUT);
+        let (newest, reached) = (None, Vec::new());
         self.check =
-            Some(Check { watch, was_replica, request, replies, links, newest: None, deadline });
+            Some(Check { watch, was_replica, request, replies, links, newest, reached, deadline });
     }
 
     #[inline]
@@ -138,8 +149,8 @@ impl RoleCheck {
         }
     }
 
-    /// Ends the check if it is over. Returns the successor, if the Sentinels have named one.
-    pub(crate) fn finish(&mut self, now: Instant, out: &mut Out) -> Option<Option<Target>> {
+    /// Ends the check if it is over.
+    pub(crate) fn finish(&mut self, now: Instant, out: &mut Out) -> Option<Finding> {
         let is_over = |check: &mut Check| {
             check.deadline <= now || check.links.iter().all(|link| matches!(link, Link::Done))
         };
@@ -149,7 +160,8 @@ impl RoleCheck {
                 out.close(*conn);
             }
         }
-        Some(check.newest.and_then(|(_, successor)| successor))
+        let successor = check.newest.and_then(|(_, successor)| successor);
+        Some(Finding { successor, reached: check.reached })
     }
 }
 
@@ -167,6 +179,10 @@ impl Check {
             _ => None,
         };
         let Some(index) = index.filter(|index| *index < self.links.len()) else { return };
+        if let Event::Connected { .. } | Event::ConnectFailed { why: NetError::Refused, .. } = event
+        {
+            self.reached.push(self.watch.sentinels[index].0.clone());
+        }
         self.links[index] = match (event, &mut self.links[index]) {
             (Event::Resolved { addresses, .. }, Link::Connecting(attempt)) => {
                 match attempt.resolved(addresses, out) {

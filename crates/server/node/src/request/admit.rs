@@ -68,8 +68,10 @@ pub(crate) struct GateReasons {
     pub(crate) aof_failed: bool,
     /// The last save failed.
     pub(crate) misconf: bool,
-    /// Fewer than `min-replicas-to-write` good replicas are connected, or the primary is cut off.
+    /// Fewer than `min-replicas-to-write` good replicas are connected.
     pub(crate) too_few_replicas: bool,
+    /// This primary's replicas and Sentinels are silent.
+    pub(crate) cut_off: bool,
     /// This node is a read-only replica.
     pub(crate) readonly: bool,
     /// Only a mirror may write.
@@ -135,8 +137,8 @@ impl Node {
         GateReasons {
             aof_failed: self.files.aof().write_error().is_some(),
             misconf: self.files.is_misconfigured(&self.config),
-            too_few_replicas: self.role.is_primary()
-                && (self.replica_links.lacks_replicas() || self.isolation.is_cut_off()),
+            too_few_replicas: self.role.is_primary() && self.replica_links.lacks_replicas(),
+            cut_off: self.role.is_primary() && self.isolation.is_cut_off(),
             standby: self.config.clients.standby,
             diverged: self.stream.has_diverged(),
             readonly: self.role.is_replicating()
@@ -175,6 +177,9 @@ pub(crate) const AOF_WRITE_ERROR: &str = "MISCONF Errors writing to the AOF file
 
 pub(super) const NOREPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
 
+const CUT_OFF: &str = "NOREPLICAS This primary is cut off from its replicas and Sentinels, which may \
+    replace it. If their hosts are lost, send it REPLICAOF NO ONE.";
+
 const STANDBY: &str = "READONLY This server is a standby, to which only holdfast mirror writes.";
 
 const DIVERGED: &str =
@@ -182,7 +187,7 @@ const DIVERGED: &str =
 
 /// Gates and their errors, in the order in which Redis checks them after
 /// [`Admission::check`](session::Admission::check).
-const GATES: [Gate; 16] = [
+const GATES: [Gate; 17] = [
     (gate::SINGLE, |_| true, Fixed("ERR Command not allowed inside a transaction")),
     (gate::MEMORY, |_| true, Fixed("OOM command not allowed when used memory > 'maxmemory'.")),
     (gate::WRITE, |reasons| reasons.misconf, Fixed(MISCONF)),
@@ -191,6 +196,7 @@ const GATES: [Gate; 16] = [
     (gate::HEALTHY, |reasons| reasons.aof_failed && !reasons.misconf, AofWrite),
     (gate::HEALTHY, |_| true, Fixed(MISCONF)),
     (gate::WRITE, |reasons| reasons.too_few_replicas, Fixed(NOREPLICAS)),
+    (gate::WRITE, |reasons| reasons.cut_off, Fixed(CUT_OFF)),
     (
         gate::WRITE,
         |reasons| reasons.readonly,

@@ -6,7 +6,8 @@ use super::plan::DeploymentSpec;
 use machine::Span;
 use sim::local_client::show;
 
-const REJECTED: &str = "NOREPLICAS Not enough good replicas to write.";
+const REJECTED: &str = "NOREPLICAS This primary is cut off from its replicas and Sentinels, which \
+    may replace it. If their hosts are lost, send it REPLICAOF NO ONE.";
 /// The silence that stops the writes, and a run of the cron.
 const SILENCE: Span = Span::millis(2200);
 
@@ -66,6 +67,80 @@ fn writes_resume_after_a_partition_without_a_failover() {
     site.world.heal_all();
     site.run(Span::secs(3)).unwrap();
     assert_eq!(write(&mut site), "OK");
+}
+
+/// Restarts server 0, and waits until it has given up asking its Sentinels and replicas.
+fn restart_primary(site: &mut Deployment, is_clean: bool) {
+    if is_clean {
+        site.shut_down(0, "SAVE").unwrap();
+    } else {
+        site.kill(0);
+    }
+    site.restart(0);
+    site.run(Span::secs(4)).unwrap();
+}
+
+#[test]
+fn a_primary_that_restarts_in_a_partition_accepts_no_write() {
+    for (delay, is_clean) in [(Span(0), false), (SILENCE, false), (SILENCE, true)] {
+        let mut site = three_hosts(1);
+        partition(&mut site, 0);
+        site.run(delay).unwrap();
+        for _ in 0..2 {
+            restart_primary(&mut site, is_clean);
+            assert_eq!(write(&mut site), REJECTED, "{delay:?}, {is_clean}");
+            site.run(Span::secs(70)).unwrap();
+        }
+        site.world.heal_all();
+        site.run(Span::secs(60)).unwrap();
+        assert_eq!(site.programs[0].field("master_link_status"), Some("up"));
+        assert!(!has_logged(&site, "Accepting writes again"), "{}", log(&site));
+    }
+}
+
+#[test]
+fn after_a_power_failure_the_primary_waits_for_its_peers_or_the_operator() {
+    for has_peers in [true, false] {
+        let mut site = three_hosts(1);
+        let hosts = [0, 1, 2].map(|server| site.programs[server].host);
+        hosts.iter().for_each(|host| site.crash(*host));
+        site.power_on(hosts[0]);
+        site.run(Span::secs(4)).unwrap();
+        assert_eq!(write(&mut site), REJECTED);
+        if has_peers {
+            site.power_on(hosts[1]);
+            site.run(Span::secs(3)).unwrap();
+        } else {
+            site.request(0, "REPLICAOF NO ONE").unwrap();
+            site.run(Span::secs(1)).unwrap();
+            restart_primary(&mut site, false);
+        }
+        assert_eq!(write(&mut site), "OK", "{}", log(&site));
+    }
+}
+
+#[test]
+fn a_primary_that_was_shut_down_first_can_be_started_alone() {
+    let mut site = three_hosts(1);
+    site.shut_down(0, "SAVE").unwrap();
+    site.kill(3);
+    for server in [1, 2] {
+        site.crash(site.programs[server].host);
+    }
+    site.restart(0);
+    site.run(SETTLING).unwrap();
+    assert_eq!(write(&mut site), "OK");
+    assert!(!has_logged(&site, "Rejecting writes"));
+}
+
+#[test]
+fn a_crashed_primary_does_not_wait_for_sentinels_that_have_been_stopped() {
+    let mut site = three_hosts(1);
+    (0..6).for_each(|program| site.kill(program));
+    site.restart(0);
+    site.run(SETTLING).unwrap();
+    assert_eq!(write(&mut site), "OK");
+    assert!(!has_logged(&site, "Rejecting writes"));
 }
 
 #[test]
