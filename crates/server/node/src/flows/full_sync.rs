@@ -1,5 +1,6 @@
 //! Full syncs: receiving a snapshot from the primary, and sending snapshots to replicas.
 
+use crate::config::Config;
 use crate::file_owner::FileOwner;
 use crate::node::Node;
 use crate::persistence::{LoadSource, SavedReplInfo};
@@ -13,6 +14,11 @@ use authority::restart::{LateReplicaAction, Loss, Relation};
 use machine::{ConnId, FileError, FileOutput, Level, Now, Out, Ticket};
 use replication::{FullResync, ReplicationIds, Target};
 use store::rdb::{Format, LoadOptions, Settings};
+
+/// Whether a full resync deletes the dataset before the snapshot has arrived.
+fn flushes_before_load(config: &Config) -> bool {
+    matches!(config.repl.diskless_load.as_str(), "flushdb" | "flush-before-load")
+}
 
 /// The replica's side.
 impl Node {
@@ -37,7 +43,7 @@ impl Node {
         }
         let aside = match self.config.repl.diskless_load.as_str() {
             "swapdb" => true,
-            "flushdb" | "flush-before-load" => {
+            _ if flushes_before_load(&self.config) => {
                 self.flush_before_load(offer, now, out);
                 true
             }
@@ -71,11 +77,18 @@ impl Node {
         self.primary_link.receive(incoming);
     }
 
-    /// Starts saving the data of a primary that a failover has demoted, if its successor may lack
-    /// some of its writes. Returns whether the full resync has to wait for that.
+    /// Starts saving the data of a former primary, if its successor may lack some of its writes.
+    /// Returns whether the snapshot has to be rejected until that is done.
     fn keep_unreplicated_writes(&mut self, offer: FullResync, out: &mut Out) -> bool {
+        // A server that has never had a replica or a primary has no successor.
+        let may_be_replaced =
+            self.stream.was_synced() && self.clustering.is_none() && !self.is_member();
+        let purpose = match self.primary_link.relation(&self.config) {
+            Relation::Repointed => Purpose::Demoted,
+            Relation::New if may_be_replaced => Purpose::DemotedByOperator,
+            _ => return false,
+        };
         let is_needed = self.rescue.is_demoted()
-            && self.primary_link.relation(&self.config) == Relation::Repointed
             && !self.lossless.is_enrolled()
             && self.data.has_data()
             && self.stream.has_writes_after(offer.branch_offset);
@@ -84,9 +97,11 @@ impl Node {
                         this server's data to a file before the resync";
             out.log(Level::Warning, format_args!("{text}"));
             self.rescue.set_demoted(false);
-            self.rescue.request(Purpose::Demoted);
+            self.rescue.request(purpose);
         }
-        is_needed
+        // A save that is tried only once can run during the transfer, which spares the primary a
+        // second snapshot.
+        is_needed && (!self.rescue.delays_switch() || flushes_before_load(&self.config))
     }
 
     /// Deletes the dataset so that the new one does not need twice the memory, unless it is still
@@ -250,8 +265,8 @@ impl Node {
 
     /// Replaces the dataset with the completely received snapshot.
     pub(crate) fn switch_data(&mut self, now: Now, out: &mut Out) {
-        if self.scripting.paused().is_some() {
-            // The script must finish on the old data. This is called again when it ends.
+        if self.scripting.paused().is_some() || self.rescue.delays_switch() {
+            // The script or the save must finish on the old data. This is called again afterwards.
             return;
         }
         if self.shutdown.is_final() {

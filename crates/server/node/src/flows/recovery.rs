@@ -253,8 +253,13 @@ impl Node {
     pub(super) fn rescue_saved(&mut self, now: Now, out: &mut Out) {
         match self.rescue.saved(&self.config, out) {
             Some(Purpose::LateReplica) => self.primary_link.accept_loss(now.mono),
-            Some(Purpose::Overruled | Purpose::Demoted) => self.primary_link.retry_now(now.mono),
+            Some(Purpose::Overruled | Purpose::Demoted | Purpose::DemotedByOperator) => {
+                self.primary_link.retry_now(now.mono);
+            }
             _ => {}
+        }
+        if self.primary_link.may_switch() {
+            self.switch_data(now, out);
         }
         self.tick_link(now, out);
     }

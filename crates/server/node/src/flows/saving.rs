@@ -217,7 +217,11 @@ impl Node {
     fn save_failed(&mut self, why: &str, now: Now, out: &mut Out) {
         if self.rescue.is_running() {
             self.rescue.failed(why, now.mono, out);
-            return self.drop_snapshot();
+            self.drop_snapshot();
+            if self.primary_link.may_switch() {
+                self.switch_data(now, out);
+            }
+            return;
         }
         if self.snapshot.is_base() {
             self.drop_snapshot();

@@ -42,6 +42,9 @@ pub(crate) enum Purpose {
     Overruled,
     /// An asynchronous primary has been replaced by a replica that may lack some of its writes.
     Demoted,
+    /// The same, by an operator or a script. They may do that often, and may mean to discard the
+    /// writes, so the files are limited in number and the resync does not depend on them.
+    DemotedByOperator,
 }
 
 impl Purpose {
@@ -126,6 +129,11 @@ impl SafetyCopy {
         self.wanted.is_some()
     }
 
+    /// Whether a snapshot of the primary may be received, but must not be loaded yet.
+    pub(crate) fn delays_switch(&self) -> bool {
+        self.wanted == Some(Purpose::DemotedByOperator)
+    }
+
     /// The files that were being loaded when a save was requested have turned out to be empty.
     pub(crate) fn on_empty_dataset(&mut self) {
         self.wanted.take_if(|purpose| matches!(purpose, Purpose::LostSlots | Purpose::Released));
@@ -189,6 +197,7 @@ impl SafetyCopy {
                 log_kept("the data of the AOF found at startup", &path, out);
                 return Some(purpose);
             }
+            Purpose::DemotedByOperator => "this former primary's data",
             Purpose::AcceptedWrites => "the writes accepted since startup",
             Purpose::LateReplica | Purpose::RepointedReplica => "this replica's data",
         };
@@ -224,7 +233,9 @@ impl SafetyCopy {
                  empty directory"
             }
             // A primary that stayed down for want of disk space would cost more.
-            Purpose::AcceptedWrites | Purpose::OperatorAof => "Continuing without this copy",
+            Purpose::AcceptedWrites | Purpose::OperatorAof | Purpose::DemotedByOperator => {
+                "Continuing without this copy"
+            }
         };
         out.log(
             Level::Warning,
