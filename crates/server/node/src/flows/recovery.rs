@@ -23,6 +23,7 @@ impl Node {
         }
         self.record_start(now);
         self.stream.forget_own_writes();
+        self.protect_inherited_keys(out);
         if self.role.is_replicating() {
             if !self.recovery.starts_as_replica() {
                 // It was replaced while it was loading.
@@ -33,7 +34,6 @@ impl Node {
             self.identify_restored_data();
         } else {
             self.begin_role_check(now, out);
-            self.protect_inherited_keys(out);
             self.recovery.classify(
                 &self.stream,
                 !self.data.keyspace.is_empty(),
@@ -168,7 +168,7 @@ impl Node {
         out: &mut Out,
     ) {
         let (config, ids) = (&self.config.aof, &mut self.file_ids);
-        self.files.aof_mut().on_final_sync(ticket, result, config, ids, out);
+        self.files.aof_mut().remember_failed_fsync(ticket, result, config, ids, out);
         if !self.recovery.file_step(ticket, result, out) {
             return;
         }
@@ -253,8 +253,13 @@ impl Node {
     pub(super) fn rescue_saved(&mut self, now: Now, out: &mut Out) {
         match self.rescue.saved(&self.config, out) {
             Some(Purpose::LateReplica) => self.primary_link.accept_loss(now.mono),
-            Some(Purpose::Overruled | Purpose::Demoted) => self.primary_link.retry_now(now.mono),
+            Some(Purpose::Overruled | Purpose::Demoted | Purpose::DemotedByOperator) => {
+                self.primary_link.retry_now(now.mono);
+            }
             _ => {}
+        }
+        if self.primary_link.may_switch() {
+            self.switch_data(now, out);
         }
         self.tick_link(now, out);
     }
