@@ -172,6 +172,11 @@ impl Server {
         self.kibibytes("VmHWM:") >> 10
     }
 
+    /// The same without the program's code, whose resident part depends on the page cache.
+    pub fn peak_data_mebibytes(&self) -> u64 {
+        self.kibibytes("VmHWM:").saturating_sub(self.kibibytes("RssFile:")) >> 10
+    }
+
     fn kibibytes(&self, field: &str) -> u64 {
         let status = self.proc("status");
         let line = status.lines().find_map(|line| line.strip_prefix(field)).expect("the field");

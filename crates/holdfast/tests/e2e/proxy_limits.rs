@@ -34,12 +34,12 @@ fn a_large_value_is_held_once() {
     let pool = pool_of(&server);
     let (mut client, value) = (pool.client(), vec![b'x'; 100 << 20]);
     assert_eq!(client.call(&[&b"SET"[..], b"key", &value]), "+OK");
-    assert!(pool.peak_mebibytes() < 130, "{} MiB", pool.peak_mebibytes());
+    assert!(pool.peak_data_mebibytes() < 110, "{} MiB", pool.peak_data_mebibytes());
     let pool = pool_of(&server);
     let mut client = pool.client();
     assert!(client.ask(&["GET", "key"]).as_bytes() == Some(&value[..]));
     assert_eq!(client.line("STRLEN key"), format!(":{}", value.len()));
-    assert!(pool.peak_mebibytes() < 130, "{} MiB", pool.peak_mebibytes());
+    assert!(pool.peak_data_mebibytes() < 110, "{} MiB", pool.peak_data_mebibytes());
 }
 
 #[test]
