@@ -1,3 +1,5 @@
+//! What the replication stream appends, and how its replication ID changes.
+
 use super::*;
 use store::effects::EffectsSummary;
 

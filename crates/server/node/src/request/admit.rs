@@ -177,8 +177,8 @@ pub(crate) const AOF_WRITE_ERROR: &str = "MISCONF Errors writing to the AOF file
 
 pub(super) const NOREPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
 
-const CUT_OFF: &str = "NOREPLICAS This primary is cut off from its replicas and Sentinels, which may \
-    replace it. If their hosts are lost, send it REPLICAOF NO ONE.";
+const CUT_OFF: &str = "NOREPLICAS This primary is cut off from its replicas and Sentinels, which \
+    may replace it. If their hosts are lost, send it REPLICAOF NO ONE.";
 
 const STANDBY: &str = "READONLY This server is a standby, to which only holdfast mirror writes.";
 
