@@ -169,17 +169,15 @@ def platform() -> None:
 def upgrade_from_release() -> None:
     def upgrade(release: Release) -> None:
         run("helm", "upgrade", release.name, CHART, "--reuse-values", "--set", "image.tag=")
-        # The old pods still need it.
-        run("kubectl", "get", "configmap", release.full_name)
 
     def roll_back(release: Release) -> None:
         run("helm", "rollback", release.name)
 
     for name, values in ("old-set", "shards=1"), ("old-cluster", "shards=3,replicas=1"):
         release = Release(name, f"{values},{BACKUP},image.tag=old,config=timeout 0")
-        release.chart = f"{sys.argv[1]}/old-chart"
+        release.chart = f"{sys.argv[1]}/previous-chart"
         with installed(release):
-            go_through(release, [("upgrade from 0.3", FAILURE, upgrade), ("rollback to 0.3", FAILURE, roll_back)])
+            go_through(release, [("upgrade from 0.4", FAILURE, upgrade), ("rollback to 0.4", FAILURE, roll_back)])
 
 
 def dependency() -> None:
