@@ -186,7 +186,12 @@ fn asynchronous_replication(report: &mut Report<'_>) {
         report.names(&primaries)
     );
     let seed = first.sentinels.first().copied().unwrap_or(first.primary);
-    let remedy = format!("Run: {}", report.commands.tool("lossless enable", seed));
+    let command = report.commands.tool("lossless enable", seed);
+    let remedy = if deployment.nodes.len() < 3 {
+        format!("Add a replica, because lossless mode needs three servers. Then run: {command}")
+    } else {
+        format!("Run: {command}")
+    };
     report.add("asynchronous", Severity::Warning, message, &remedy);
 }
 
