@@ -13,6 +13,7 @@ pub(crate) mod supervisor;
 mod syslog;
 mod test_switches;
 mod tls;
+mod working_directory;
 
 pub(crate) use settings::read_text;
 
@@ -234,7 +235,7 @@ fn check(config: &Config) -> Result<(), &'static str> {
 }
 
 fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
-    declaration::check_directory(&config)?;
+    working_directory::check(&config)?;
     enter_data_dir(&mut config)?;
     let mut capacity = driver::memory_capacity();
     capacity.host /= config.servers_per_host();

@@ -1,11 +1,9 @@
 //! Compares the directives with the files of a deployment's member, before the server changes any.
 
-use crate::process::path_of;
 use lossless::{State, StateFile};
 use node::config::Config;
 use node::{DataFile, Stamp};
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 /// A change of the directives that the deployment cannot carry out.
@@ -32,27 +30,6 @@ pub(super) enum Conflict {
          holdfast mirror."
     )]
     ToReplicaSet(String),
-    #[error(
-        "'dir' is relative to the working directory, where this server has no files. Its files are \
-         in '{}'. Nothing was changed. Start the server as before, or set 'dir' to an absolute \
-         path.",
-        .0.display()
-    )]
-    WorkingDirectory(PathBuf),
-}
-
-/// Checks that the server is not about to start empty only because it has another working directory
-/// than before. If all servers did, they would found a new deployment.
-pub(super) fn check_directory(config: &Config) -> Result<(), Conflict> {
-    let dir = path_of(&config.process.dir);
-    let has_state = |dir: &Path| dir.join(StateFile::file_name(config.main_port())).exists();
-    let beside_config = Path::new(&config.process.source.path).parent().map(|base| base.join(dir));
-    match beside_config {
-        Some(earlier) if config.is_declared() && !has_state(dir) && has_state(&earlier) => {
-            Err(Conflict::WorkingDirectory(earlier.components().collect()))
-        }
-        _ => Ok(()),
-    }
 }
 
 /// Checks that the server may use the state file in the working directory.

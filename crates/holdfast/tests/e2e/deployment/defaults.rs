@@ -142,6 +142,26 @@ fn a_server_does_not_start_empty_in_another_working_directory() {
 }
 
 #[test]
+fn a_server_remembers_its_working_directory_wherever_its_configuration_is() {
+    let mut set = Deployment::start(3, "");
+    set.stop(&[0]);
+    let (home, elsewhere) = (TestDir::new(), TestDir::new());
+    std::fs::write(home.path("server.conf"), &set.directives).unwrap();
+    let start_in = |dir: &TestDir| {
+        let mut command = holdfast_command(&["server"]);
+        command.arg(home.path("server.conf")).args(["--port", &set.first.to_string()]);
+        command.env("HOME", home.path("")).current_dir(dir.data());
+        command
+    };
+    let mut server = testkit::Process::spawn(&mut start_in(&set.servers[0].dir)).unwrap();
+    expect(set.first, "INFO deployment", "deployment_ready:1");
+    server.kill();
+    let text = Outcome::of(&mut start_in(&elsewhere)).assert_code(1).text();
+    assert!(text.contains("set 'dir' to an absolute path"), "{text}");
+    assert_eq!(std::fs::read_dir(elsewhere.data()).unwrap().count(), 0);
+}
+
+#[test]
 fn a_promoted_standby_stays_promoted_on_a_server_that_was_down() {
     let mut set = Deployment::start(3, "standby yes");
     set.stop(&[2]);
