@@ -146,8 +146,12 @@ fn the_remedies_need_no_proxy_port_and_outlast_a_restart() {
     operator.apply_remedies("durability");
     operator.apply_remedies("password");
     operator.password = Some("a b");
-    servers.iter_mut().for_each(|server| server.process.kill());
-    servers.iter_mut().for_each(|server| server.respawn().expect("a restart"));
+    for server in servers.iter_mut() {
+        server.process.kill();
+    }
+    for server in servers.iter_mut() {
+        server.respawn().expect("a restart");
+    }
     servers[0].process.wait_until_listening(operator.port).expect("a port");
     operator.wait_for_checks("application-user metrics backup");
 }

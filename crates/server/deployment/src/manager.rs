@@ -250,7 +250,7 @@ impl Manager {
         now: Instant,
         out: &mut Out,
     ) {
-        self.peers.order(to, &Order::Libraries(update), now, out);
+        self.peers.order(to, &Order::Libraries(Box::new(update)), now, out);
     }
 
     /// Takes the results of the updates. An error is the rest of a sentence about the address.

@@ -44,7 +44,9 @@ pub enum Order {
     /// Run this subcommand of CLUSTER.
     Cluster(Vec<String>),
     /// Change function libraries. Any primary of a cluster may send this.
-    Libraries(LibraryUpdate),
+    Libraries(Box<LibraryUpdate>),
+    /// Send all function libraries to the other shards.
+    ShareLibraries,
 }
 
 impl Order {
@@ -68,6 +70,7 @@ impl Order {
             Order::Release => "RELEASE".into(),
             Order::Failover(address) => format!("FAILOVER {address}"),
             Order::Takeover => "TAKEOVER".into(),
+            Order::ShareLibraries => "SHARE-LIBRARIES".into(),
             Order::Balanced(shards) => format!("BALANCED {shards}"),
             Order::Declare(shards, replicas) => format!("DECLARE {shards} {replicas}"),
             Order::ExpectRemoval => "EXPECT-REMOVAL".into(),
@@ -98,6 +101,7 @@ impl Order {
             ["RELEASE"] => Order::Release,
             ["FAILOVER", address] => Order::Failover(Address::parse(address)?),
             ["TAKEOVER"] => Order::Takeover,
+            ["SHARE-LIBRARIES"] => Order::ShareLibraries,
             ["BALANCED", shards] => Order::Balanced(shards.parse().ok()?),
             ["DECLARE", shards, replicas] => {
                 Order::Declare(shards.parse().ok()?, replicas.parse().ok()?)
@@ -106,7 +110,7 @@ impl Order {
             ["CLUSTER", name, ..] if Order::SUBCOMMANDS.contains(name) => {
                 Order::Cluster(words[1..].iter().copied().map(String::from).collect())
             }
-            ["LIBRARIES", rest @ ..] => Order::Libraries(LibraryUpdate::parse(rest)?),
+            ["LIBRARIES", rest @ ..] => Order::Libraries(Box::new(LibraryUpdate::parse(rest)?)),
             _ => return None,
         })
     }
@@ -130,6 +134,7 @@ mod tests {
             "RELEASE",
             "FAILOVER a:1",
             "TAKEOVER",
+            "SHARE-LIBRARIES",
             "BALANCED 4",
             "DECLARE 3 1",
             "EXPECT-REMOVAL",

@@ -7,6 +7,7 @@ mod copies;
 mod exchange;
 mod founding;
 mod layout;
+mod libraries;
 mod recovery;
 mod slots;
 #[cfg(test)]
@@ -65,6 +66,10 @@ fn plan(seen: &Observation<'_>) -> Planned {
     copies::repair(&layout)?;
     copies::relieve_small_primaries(&layout)?;
     witnesses::check_successors(seen)?;
+    libraries::reconcile(seen)?;
+    if seen.own.is_sharing_users {
+        return Err(Next::Wait("Sharing the users".into()));
+    }
     if Rule::Healthy.applies() {
         check_health(seen, &layout)?;
     }

@@ -178,6 +178,13 @@ report! {
     /// The latest update of the function libraries that it has seen; `None` if its release takes
     /// no updates.
     library_version: Option<Version>,
+    /// The number of its function libraries.
+    library_count: u64,
+    /// A hash of their code.
+    library_digest: String,
+    /// It has no update to send, and its libraries have not changed for longer than a proxy tries
+    /// to deliver a command.
+    has_settled_libraries: bool,
 
     // Settings.
     /// The settings that it has applied; `None` if its release has none.
@@ -188,7 +195,7 @@ report! {
     may_be_superseded: bool,
     /// They include users.
     overrides_users: bool,
-    /// It has no user except `default` and the servers' own.
+    /// Its files define no user except `default` and the servers' own.
     lacks_users: bool,
     /// It is turning its users into settings, which a new server has to find when it joins.
     is_sharing_users: bool,

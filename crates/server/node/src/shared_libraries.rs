@@ -9,6 +9,8 @@ use wire::reply::{Protocol, Reply};
 
 /// How long a client waits for the other shards. That outlasts the failover of one.
 const TIMEOUT: Span = Span::secs(5);
+/// See [`Report::has_settled_libraries`].
+const SETTLING_TIME: Span = Span::secs(20);
 /// The most names in [`SharedLibraries::delivered`]. Deleted libraries would accumulate there.
 const MAX_DELIVERED: usize = 10_000;
 
@@ -32,6 +34,15 @@ pub(crate) struct SharedLibraries {
     /// changed since. A cluster client sends its command to every primary, and expects each to
     /// succeed.
     delivered: BTreeSet<Vec<u8>>,
+    summary: Summary,
+}
+
+/// What the report says about the libraries.
+#[derive(Default)]
+struct Summary {
+    of: functions::Version,
+    digest: String,
+    changed_at: Instant,
 }
 
 /// What has to change so that `own` has exactly these `texts` in this scope.
@@ -126,8 +137,8 @@ impl SharedLibraries {
         let text = || {
             format!(
                 "ERR This shard has the change, but the owners of {} slots have not confirmed it. \
-                 {why}. This server keeps sending the change. If it fails first, send the \
-                 command to every primary",
+                 {why}. This server keeps sending the change. Repeat the command when all \
+                 shards are up, with REPLACE if it loads a library",
                 missing.len()
             )
         };
@@ -137,16 +148,52 @@ impl SharedLibraries {
     /// This server is no longer the primary of a shard. Returns the replies.
     pub(crate) fn abandon(&mut self) -> Vec<(ConnId, Vec<u8>)> {
         self.distribution.abandon();
-        let text = "ERR This server has lost its slots, and only some shards may have the change. \
-                    Send the command to every primary";
+        let text = "ERR This server has lost its slots, and the change may or may not take \
+                    effect. Repeat the command on a primary, with REPLACE if it loads a library";
         self.clients.drain(..).map(|client| (client.conn, error(text))).collect()
     }
 }
 
 /// Changes by other shards.
 impl SharedLibraries {
-    pub(crate) fn describe(&self, report: &mut Report) {
+    /// Notices a change of the libraries, from whichever source.
+    pub(crate) fn observe(&mut self, libraries: &Functions, now: Instant) {
+        if !libraries.is(&self.summary.of) {
+            let digests: String = libraries.texts().map(script::digest).collect();
+            let digest = script::digest(digests.as_bytes());
+            self.summary = Summary { of: libraries.version(), digest, changed_at: now };
+        }
+    }
+
+    pub(crate) fn describe(&self, libraries: &Functions, report: &mut Report, now: Instant) {
         report.library_version = Some(self.distribution.version());
+        report.library_count = libraries.len() as u64;
+        report.library_digest.clone_from(&self.summary.digest);
+        report.has_settled_libraries = self.is_settled(libraries, now);
+    }
+
+    fn is_settled(&self, libraries: &Functions, now: Instant) -> bool {
+        libraries.is(&self.summary.of)
+            && now.since(self.summary.changed_at) >= SETTLING_TIME
+            && !self.is_pending()
+    }
+
+    /// Sends all libraries to the other shards, as the manager has ordered. `nonce` must be random.
+    ///
+    /// # Errors
+    /// The manager has not seen the present libraries.
+    pub(crate) fn share_all(
+        &mut self,
+        libraries: &Functions,
+        nonce: u64,
+        now: Instant,
+    ) -> Result<(), &'static str> {
+        if !self.is_settled(libraries, now) {
+            return Err("ERR The function libraries of this server are changing");
+        }
+        let names = libraries.iter().map(|(name, _)| name.to_vec());
+        self.distribute(LibraryScope::Named(names.collect()), nonce);
+        Ok(())
     }
 
     /// Returns the changes that an update makes, or `None` if a later one has been applied.

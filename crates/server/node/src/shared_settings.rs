@@ -110,7 +110,11 @@ fn set_value(config: &mut Config, key: &Key, value: Option<&[u8]>) -> Result<(),
 /// The names of the users that a server does not need in order to join its deployment.
 fn application_users(config: &Config) -> impl Iterator<Item = &[u8]> {
     let names = config.admission.acl.users().map(|user| user.name());
-    names.filter(|name| *name != DEFAULT_USER && !is_own_user(config, name))
+    names.filter(|name| is_application_user(config, name))
+}
+
+fn is_application_user(config: &Config, name: &[u8]) -> bool {
+    name != DEFAULT_USER && !is_own_user(config, name)
 }
 
 fn is_fixed_while_loading(key: &Key) -> bool {
@@ -259,24 +263,32 @@ impl SharedSettings {
     pub(crate) fn describe(&self, config: &Config, report: &mut Report) {
         (report.settings, report.saved_settings) = (Some(self.applied_stamp), self.saved_stamp);
         report.overrides_users = self.settings.has_users();
-        report.lacks_users = application_users(config).next().is_none();
+        report.lacks_users = application_users(&self.files).next().is_none();
         (report.logins, report.saved_logins) = (logins::of(config), logins::of(&self.files));
     }
 
-    /// The users of this server for which there is no setting.
+    /// The users that the settings lack, and those that this server's files have changed or removed
+    /// since their setting.
     pub(crate) fn unshared_users<'s>(
         &'s self,
         config: &'s Config,
     ) -> impl Iterator<Item = LocalUser> {
+        let entries = self.settings.entries();
         let keys = application_users(config).map(|name| Key::User(name.to_vec()));
-        keys.filter(|key| !self.settings.entries().contains_key(key)).map(|key| {
+        let new = keys.filter(|key| !entries.contains_key(key)).map(|key| {
             let rules = value_of(config, &key);
-            LocalUser {
-                replaced: replaced(&self.files, &key, rules.as_deref())[0],
-                key,
-                previous: rules,
-            }
-        })
+            let replaced = replaced(&self.files, &key, rules.as_deref())[0];
+            LocalUser { key, previous: rules, replaced }
+        });
+        let overruled = entries.iter().filter(|(key, entry)| {
+            entry.is_overruled
+                && matches!(key, Key::User(name) if is_application_user(config, name))
+        });
+        new.chain(overruled.map(|(key, entry)| LocalUser {
+            key: key.clone(),
+            previous: entry.value.clone(),
+            replaced: entry.replaced,
+        }))
     }
 
     /// Each setting, and where its value on this server comes from: `deployment`, `file`, or

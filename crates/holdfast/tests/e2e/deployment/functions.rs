@@ -1,6 +1,6 @@
 //! FUNCTION on the client ports of a self-managing cluster.
 
-use super::{Deployment, TWO_SHARDS, connect, expect};
+use super::{Deployment, TWO_SHARDS, connect, expect, peers};
 use rustix::process::Signal;
 use testkit::client::{Client, request};
 use testkit::wait_until;
@@ -69,7 +69,9 @@ fn a_client_that_sends_a_change_to_every_primary_gets_the_replies_of_redis() {
         assert_eq!(clients.each_mut().map(|client| client.call(&words)), [reply; 2]);
     }
     for (words, reply) in steps.repeat(5) {
-        clients.iter_mut().for_each(|client| client.send(&request(&words)));
+        for client in &mut clients {
+            client.send(&request(&words));
+        }
         assert_eq!(clients.each_mut().map(|client| client.replies(1)), [[reply]; 2]);
     }
     assert_eq!(clients[0].call(&load), "a");
@@ -118,4 +120,15 @@ fn a_change_through_a_proxy_does_not_make_its_other_clients_wait_for_another_sha
     assert_eq!(connect(cluster.proxy(0)).call(&["INCR", key]), ":2");
     second.ok("CLIENT UNPAUSE");
     assert_eq!(loader.replies(1), ["a"]);
+}
+
+#[test]
+fn a_node_that_has_not_joined_takes_no_library_that_would_keep_it_out() {
+    let mut cluster = Deployment::declare(4, TWO_SHARDS);
+    cluster.add(&format!("deployment-peers {}", peers(cluster.first, 4)));
+    wait_until("the refusal", || {
+        let reply = connect(cluster.first).call(&["FUNCTION", "LOAD", &library("a", 1)]);
+        assert!(reply.starts_with('-'), "{reply}");
+        reply.contains("has no slots")
+    });
 }

@@ -77,7 +77,9 @@ fn a_new_server_without_users_gets_those_of_the_other_servers_files() {
 #[test]
 fn the_users_of_a_founding_server_reach_the_others() {
     let mut set = Deployment::declare(3, PATIENT);
-    ["", APP, ""].into_iter().for_each(|users| set.add(users));
+    for users in ["", APP, ""] {
+        set.add(users);
+    }
     set.settle();
     for server in &set.servers {
         wait_until("the user works", || can_read(server.port, "app pw"));
@@ -85,7 +87,7 @@ fn the_users_of_a_founding_server_reach_the_others() {
 }
 
 #[test]
-fn a_user_that_is_removed_from_the_files_does_not_return_in_a_rolling_restart() {
+fn a_user_that_is_removed_from_the_files_is_gone_after_a_rolling_restart() {
     let (mut set, files) = with_acl_files(APP);
     for index in 0..3 {
         fs::write(files.file(&format!("{index}.acl")), "").unwrap();
@@ -94,6 +96,29 @@ fn a_user_that_is_removed_from_the_files_does_not_return_in_a_rolling_restart() 
         set.settle();
     }
     for server in &set.servers {
-        assert_eq!(query(server.port, "ACL USERS").unwrap(), "[default]");
+        expect(server.port, "ACL USERS", "[default]");
     }
+}
+
+#[test]
+fn a_server_without_users_follows_the_files_with_which_the_others_restart() {
+    let (mut set, files) = (Deployment::declare(3, PATIENT), TestDir::new());
+    let path = files.file("users.acl");
+    fs::write(&path, format!("{APP}\nuser gone on >pw +@all")).unwrap();
+    let line = format!("aclfile {}", path.display());
+    for users in [&line, &line, ""] {
+        set.add(users);
+    }
+    set.settle();
+    let bare = set.servers[2].port;
+    wait_until("the user works", || can_read(bare, "gone pw"));
+    fs::write(&path, "user app on >new ~* &* +@all\nuser added on >pw +@all").unwrap();
+    for index in 0..2 {
+        set.stop(&[index]);
+        set.servers[index].restart();
+        set.settle();
+    }
+    expect(bare, "ACL USERS", "[added app default]");
+    wait_until("the new password works", || can_read(bare, "app new"));
+    assert!(!can_read(bare, "app pw"));
 }

@@ -156,7 +156,9 @@ pub(super) fn admit(seen: &Observation<'_>) -> Planned {
         // The steps that need no new member go on until enough servers answer.
         return Ok(());
     }
-    if seen.own.is_sharing_users {
+    // Without a majority of members, the change would in turn wait for the new ones.
+    let members = seen.nodes.iter().filter(|node| node.is_member()).count();
+    if seen.own.is_sharing_users && 2 * members > seen.nodes.len() + seen.absent.len() {
         return Err(Next::Wait(format!("Sharing the users, which {node} needs")));
     }
     let balanced_for = seen.own.balanced_for;

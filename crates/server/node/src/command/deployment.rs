@@ -137,6 +137,11 @@ impl Node {
                 );
             }
             Order::Libraries(update) => self.update_libraries(&update, session, now),
+            Order::ShareLibraries => {
+                self.manager.wake();
+                let nonce = self.random.number();
+                self.libraries.share_all(&self.data.keyspace.functions, nonce, now.mono)
+            }
             Order::Takeover if !self.own_report(now).is_lost => Err("ERR This shard is not lost"),
             Order::Takeover => {
                 self.lossless.stand(Motive::Takeover { is_forced: true }, now.mono);

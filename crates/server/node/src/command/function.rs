@@ -2,7 +2,6 @@
 
 mod change;
 
-use crate::clustering::ClusterState;
 use crate::node::Node;
 use crate::request::RequestContext;
 use crate::scripting::{Callee, ScriptRules};
@@ -82,9 +81,10 @@ impl Node {
             CommandId::FunctionList => return self.function_list(&args[2..], reply),
             _ => LibraryChange::parse(id, &args[2..]),
         };
-        let clustering = self.clustering.as_ref().filter(|_| self.is_member());
-        let is_shared = clustering.is_some() && self.role.is_primary() && !self.files.is_loading();
-        if is_shared && !clustering.is_some_and(ClusterState::holds_slots) {
+        let is_own_change = self.role.is_primary() && !self.files.is_loading();
+        let clustering = self.clustering.as_ref().filter(|_| is_own_change);
+        let is_shared = clustering.is_some() && self.is_member();
+        if self.config.is_declared() && clustering.is_some_and(|own| !own.holds_slots()) {
             return reply.error(NO_SLOTS);
         }
         let outcome = change.and_then(|change| {

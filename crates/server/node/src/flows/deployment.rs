@@ -279,6 +279,7 @@ impl Node {
         }
         self.apply_settings(now, out);
         self.follow_hash_seed();
+        self.libraries.observe(&self.data.keyspace.functions, now.mono);
         let (mut own, cluster) = (self.own_report(now), self.cluster_nodes());
         self.hand_over_users(&mut own, now, out);
         self.advance_libraries(&own, now, out);

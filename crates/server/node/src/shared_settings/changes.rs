@@ -28,8 +28,8 @@ fn text_len((key, entry): &(Key, Option<Entry>)) -> usize {
 }
 
 /// The reply to an edit that is not written.
-fn refusal(edit: &Edit, reply: Vec<u8>) -> Vec<u8> {
-    if edit.is_applied_here() { load_error(&reply) } else { reply }
+fn refusal(conn: Option<ConnId>, edit: &Edit, reply: Vec<u8>) -> Vec<u8> {
+    if conn.is_some() && edit.is_applied_here() { load_error(&reply) } else { reply }
 }
 
 impl Changes {
@@ -98,7 +98,7 @@ impl Changes {
     pub(crate) fn fail(&mut self, why: &str, includes_queued: bool) -> Vec<Answer> {
         self.proposal = None;
         let queued = self.queued.extract_if(.., |_| includes_queued);
-        let queued = queued.map(|(conn, edit)| (conn, refusal(&edit, error(why))));
+        let queued = queued.map(|(conn, edit)| (conn, refusal(conn, &edit, error(why))));
         self.written.drain(..).map(|(conn, _)| (conn, error(why))).chain(queued).collect()
     }
 
@@ -149,7 +149,7 @@ impl Changes {
                     updates.extend(edited.updates);
                     self.written.push((conn, edited.reply));
                 }
-                Err(reply) => refused.push((conn, refusal(&edit, reply))),
+                Err(reply) => refused.push((conn, refusal(conn, &edit, reply))),
             }
         }
         self.proposal.take_if(|_| self.written.is_empty());

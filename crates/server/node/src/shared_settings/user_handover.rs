@@ -1,5 +1,5 @@
-//! Decides when the users that only some servers' files define become settings, so that a new
-//! server without those files gets them.
+//! Decides when the users in this server's files become settings, for the servers whose files have
+//! no users.
 
 use deployment::Report;
 use machine::{Instant, Span};
@@ -9,8 +9,6 @@ const RETRY_PERIOD: Span = Span::secs(10);
 
 #[derive(Default)]
 pub(crate) struct UserHandover {
-    /// A server without users has asked to join since this server has had users to share.
-    is_wanted: bool,
     attempts: u32,
     next_attempt: Instant,
 }
@@ -18,9 +16,6 @@ pub(crate) struct UserHandover {
 impl UserHandover {
     /// Returns whether this server should share its users now. `manager` is the report of another
     /// server that manages the deployment.
-    ///
-    /// Only a new server counts. A member that lacks a user may have restarted with files from
-    /// which the operator has removed that user.
     pub(crate) fn is_due<'r>(
         &mut self,
         own: &Report,
@@ -28,17 +23,13 @@ impl UserHandover {
         mut peers: impl Iterator<Item = &'r Report>,
         now: Instant,
     ) -> bool {
-        let leader = manager.filter(|manager| manager.is_leader);
-        if leader.is_some_and(|leader| !leader.lacks_users) {
-            *self = UserHandover::default();
-            return false;
-        }
-        // A member that is starting has not read its deployment ID yet.
-        let is_new = |peer: &Report| peer.deployment.is_none() && !peer.is_starting;
-        self.is_wanted |=
-            peers.any(|peer| peer.lacks_users && is_new(peer) && peer.name == own.name);
-        let may_change = own.is_leader || leader.is_some();
-        let is_due = self.is_wanted && may_change && self.next_attempt <= now;
+        // The files of the servers may differ, and those of the manager count if they have users.
+        let is_needed = if own.is_leader {
+            peers.any(|peer| peer.lacks_users && peer.name == own.name && peer.run != own.run)
+        } else {
+            manager.is_some_and(|manager| manager.is_leader && manager.lacks_users)
+        };
+        let is_due = is_needed && self.next_attempt <= now;
         if is_due {
             self.attempts += 1;
             self.next_attempt = now + RETRY_PERIOD;
@@ -46,8 +37,8 @@ impl UserHandover {
         is_due
     }
 
-    /// Whether new servers wait for the change. They wait only once, because the majority that the
-    /// change needs may depend on them.
+    /// Whether the manager waits for the change. It waits only once, because the majority that the
+    /// change needs may depend on its next steps.
     pub(crate) fn is_first_attempt(&self) -> bool {
         self.attempts == 1
     }

@@ -84,7 +84,7 @@ impl Node {
             ..Report::default()
         };
         self.shared.describe(config, &mut report);
-        self.libraries.describe(&mut report);
+        self.libraries.describe(&self.data.keyspace.functions, &mut report, now.mono);
         self.describe_shard(&mut report, now.mono);
         self.describe_cluster(&mut report);
         report

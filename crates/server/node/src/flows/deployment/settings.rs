@@ -124,7 +124,7 @@ impl Node {
         self.save_history(now, out);
     }
 
-    /// Turns this server's users into settings if a new server has none.
+    /// Turns this server's users into settings if another server's files have none.
     pub(super) fn hand_over_users(&mut self, own: &mut Report, now: Now, out: &mut Out) {
         if self.shared.unshared_users(&self.config).next().is_none() {
             self.user_handover = UserHandover::default();
@@ -134,7 +134,8 @@ impl Node {
         let is_due =
             self.user_handover.is_due(own, self.manager.announced(now.mono), peers, now.mono);
         if is_due && self.shares_settings(now) {
-            let text = "Sharing this server's users as settings, because a new server has none";
+            let text = "Sharing this server's users as settings, because the files of \
+                        another server have none";
             out.log(Level::Notice, format_args!("{text}"));
             self.changes
                 .push(None, Edit::Share(self.shared.unshared_users(&self.config).collect()));
@@ -174,7 +175,16 @@ impl Node {
 
     fn answer_changes(&mut self, answers: Vec<(Option<ConnId>, Vec<u8>)>, out: &mut Out) {
         for (conn, reply) in answers {
-            let Some(conn) = conn else { continue };
+            let Some(conn) = conn else {
+                if let Some(error) = reply.strip_prefix(b"-ERR ") {
+                    let error = String::from_utf8_lossy(error.trim_ascii_end());
+                    out.log(
+                        Level::Warning,
+                        format_args!("A change of the settings has failed: {error}"),
+                    );
+                }
+                continue;
+            };
             self.sessions.reply_deferred(conn, Awaited::Settings, &reply, out);
             // The client has deleted its own user.
             if self.sessions.get(conn).is_some_and(|session| session.closing) {

@@ -55,6 +55,7 @@ pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
         }
     }
     site.await_confirmed_change()?;
+    site.await_same_libraries()?;
     if site.sets[1].is_founded() {
         site.settle(1)?;
     }

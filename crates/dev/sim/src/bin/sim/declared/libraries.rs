@@ -3,10 +3,13 @@
 //!
 //! The client on each host has a library of its own, whose function returns a growing number.
 
+use super::pods::Site;
 use super::settings::Ledger;
 use crate::client::{Client, Connection};
+use crate::deployment::Outcome;
 use machine::Span;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 use wire::value::Value;
@@ -14,6 +17,20 @@ use wire::value::Value;
 const PERIOD: Span = Span::secs(2);
 /// Longer than a server waits for the other shards.
 const TIMEOUT: Span = Span::secs(8);
+
+impl Site {
+    /// Invariant: once the clients have stopped, all shards end with the same libraries, also after
+    /// a change that has failed halfway.
+    pub(super) fn await_same_libraries(&mut self) -> Outcome<()> {
+        self.sets[0].ledger.borrow_mut().keeps_libraries = true;
+        self.wait_until("the shards keep different function libraries", |site| {
+            let reports = site.running().into_iter().filter_map(|number| site.report(number));
+            let owners = reports.filter(|report| report.is_serving && !report.slots.is_empty());
+            BTreeSet::from_iter(owners.map(|report| report.library_digest)).len() <= 1
+        })
+        .map(drop)
+    }
+}
 
 /// What a connection is for.
 #[derive(Clone, Copy)]
@@ -55,7 +72,7 @@ impl LibraryClient {
 
 impl Client for LibraryClient {
     fn on_wake(&mut self, conn: &mut Connection<'_>) {
-        if !self.has_promises() {
+        if !self.has_promises() || self.ledger.borrow().keeps_libraries {
             return self.rest(conn);
         }
         self.task = None;
@@ -102,5 +119,45 @@ impl Client for LibraryClient {
             _ => {}
         }
         self.rest(conn);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::plan::Plan;
+    use super::*;
+    use crate::lossless::Persistence;
+    use deployment::Shape;
+
+    #[test]
+    fn the_manager_repairs_changes_that_have_reached_only_one_shard() -> Outcome<()> {
+        let shape = Shape { is_cluster: true, shards: 3, replicas: 1 };
+        let plan = Plan { shape, persistence: Persistence::Always, spares: 0, ..Plan::new(1) };
+        let mut site = Site::new(&plan);
+        site.sets[0].ledger.borrow_mut().keeps_libraries = true;
+        for number in 0..shape.data_nodes() {
+            site.configure(0, number);
+            site.start(0, number);
+        }
+        site.settle(0)?;
+        let is_primary = |number: &usize| site.report(*number).is_some_and(|own| own.is_serving);
+        let primaries = Vec::from_iter(site.running().into_iter().filter(is_primary));
+        for &number in &primaries {
+            // A primary leaves it to a proxy to send the command to the other shards.
+            site.ask(number, &["DEPLOYMENT", "PROXIED"])?;
+            for name in ["common".into(), format!("own{number}")] {
+                let text = format!(
+                    "#!lua name={name}\n\
+                     redis.register_function('{name}', function() return {number} end)"
+                );
+                assert!(site.ask(number, &["FUNCTION", "LOAD", &text])?.is_some());
+            }
+        }
+        site.run(Span::secs(2))?;
+        site.await_same_libraries()?;
+        for number in primaries {
+            assert_eq!(site.report(number).map(|report| report.library_count), Some(4));
+        }
+        Ok(())
     }
 }

@@ -40,6 +40,8 @@ pub(super) struct Ledger {
     unconfirmed: BTreeMap<u64, Setting>,
     /// The last confirmed value in the function library of each server's client.
     pub(super) libraries: BTreeMap<usize, u64>,
+    /// Those clients have stopped.
+    pub(super) keeps_libraries: bool,
     last_value: u64,
     /// A recovery may lose changes with the servers that it gives up.
     is_suspended: bool,

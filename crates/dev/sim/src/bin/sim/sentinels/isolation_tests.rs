@@ -103,7 +103,9 @@ fn after_a_power_failure_the_primary_waits_for_its_peers_or_the_operator() {
     for has_peers in [true, false] {
         let mut site = three_hosts(1);
         let hosts = [0, 1, 2].map(|server| site.programs[server].host);
-        hosts.iter().for_each(|host| site.crash(*host));
+        for host in hosts.iter() {
+            site.crash(*host);
+        }
         site.power_on(hosts[0]);
         site.run(Span::secs(4)).unwrap();
         assert_eq!(write(&mut site), REJECTED);
