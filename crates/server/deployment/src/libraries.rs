@@ -208,10 +208,12 @@ impl LibraryDistribution {
         }
     }
 
-    /// Returns those of the `assigned` slots whose owners may lack the change. The delivery ends
-    /// when there are none.
-    pub fn check_progress(&mut self, assigned: &Slots) -> Slots {
-        let missing = self.round.as_ref().map(|round| assigned.without(&round.confirmed));
+    /// Returns the slots whose owners may lack the change. The delivery ends when there are none.
+    ///
+    /// The rule *every slot*: a slot that seems to have no owner counts too. In a new cluster, this
+    /// server may not have heard of its owner yet.
+    pub fn check_progress(&mut self) -> Slots {
+        let missing = self.round.as_ref().map(|round| Slots::all().without(&round.confirmed));
         let missing = missing.unwrap_or_default();
         self.round.take_if(|_| missing.is_empty());
         missing

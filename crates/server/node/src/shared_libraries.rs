@@ -1,7 +1,7 @@
 //! The function libraries of a self-managing cluster: the clients that wait until the other shards
 //! have their change, and what other shards have changed on this one.
 
-use deployment::{LibraryDistribution, LibraryScope, LibraryUpdate, Manager, Report, Slots};
+use deployment::{LibraryDistribution, LibraryScope, LibraryUpdate, Manager, Report};
 use machine::{ConnId, Instant, Out, Span};
 use std::collections::{BTreeMap, BTreeSet};
 use store::functions::{self, Functions};
@@ -122,13 +122,9 @@ impl SharedLibraries {
         }
     }
 
-    /// Returns the replies that are due. `assigned` are the slots that have an owner.
-    pub(crate) fn take_replies(
-        &mut self,
-        assigned: &Slots,
-        now: Instant,
-    ) -> Vec<(ConnId, Vec<u8>)> {
-        let missing = self.distribution.check_progress(assigned);
+    /// Returns the replies that are due.
+    pub(crate) fn take_replies(&mut self, now: Instant) -> Vec<(ConnId, Vec<u8>)> {
+        let missing = self.distribution.check_progress();
         if missing.is_empty() {
             return self.clients.drain(..).map(|client| (client.conn, client.reply)).collect();
         }

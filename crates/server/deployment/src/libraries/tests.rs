@@ -6,7 +6,7 @@ use machine::Rng;
 
 const SHARDS: usize = 4;
 
-/// A primary with one slot, and one library whose text is a single byte.
+/// A primary with a quarter of the slots, and one library whose text is a single byte.
 struct Shard {
     address: Address,
     slots: Slots,
@@ -19,7 +19,7 @@ struct Shard {
 fn shards() -> Vec<Shard> {
     let shard = |number: u16| Shard {
         address: Address::new("10.0.0.1", 7000 + number).expect("an address"),
-        slots: [number].into_iter().collect(),
+        slots: (number * 4096..(number + 1) * 4096).collect(),
         text: 0,
         distribution: LibraryDistribution::default(),
         links: BTreeMap::new(),
@@ -55,7 +55,7 @@ fn step(shards: &mut [Shard], from: usize, to: usize, nonce: u64, now: Instant) 
                 distribution.on_sent(address, update.slots.clone());
                 links.insert(to, (LibraryUpdate { texts: vec![vec![*text]], ..update }, None));
             }
-            distribution.check_progress(&(0..SHARDS as u16).collect());
+            distribution.check_progress();
         }
     }
 }
@@ -99,7 +99,7 @@ fn a_new_primary_that_knows_no_version_replaces_earlier_changes() {
 }
 
 #[test]
-fn a_slot_that_has_moved_is_confirmed_by_its_new_owner() {
+fn slots_without_a_known_owner_are_confirmed_once_they_have_one() {
     let mut shards = shards();
     shards[0].text = 1;
     shards[0].distribution.begin(LibraryScope::All, 1);

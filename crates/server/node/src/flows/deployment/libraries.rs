@@ -5,8 +5,7 @@ use crate::node::Node;
 use crate::request::RequestContext;
 use crate::shared_libraries::Differences;
 use authority::access::Operation;
-use cluster::topology::UNASSIGNED;
-use deployment::{LibraryScope, LibraryUpdate, Report, Slots};
+use deployment::{LibraryScope, LibraryUpdate, Report};
 use machine::{Now, Out};
 use session::{Awaited, Session};
 use store::effects::Effects;
@@ -58,24 +57,15 @@ impl Node {
         if !self.libraries.is_pending() {
             return;
         }
-        let topology = self.clustering.as_ref().and_then(ClusterState::topology);
         let is_owner = self.is_member() && self.role.is_primary() && !own.slots.is_empty();
-        let replies = match topology.filter(|_| is_owner) {
-            Some(topology) => {
-                let owners = (0..).zip(topology.owners.iter());
-                let assigned = owners.filter(|(_, owner)| **owner != UNASSIGNED);
-                let assigned: Slots = assigned.map(|(slot, _)| slot).collect();
-                if self.may(Operation::MoveSlots(now.mono)) {
-                    let open = own.slots.iter().filter(|slot| !self.slot_pause.is_closed(*slot));
-                    let own = Report { slots: open.collect(), ..own.clone() };
-                    let (manager, texts) = (&mut self.manager, &self.data.keyspace.functions);
-                    let nonce = self.random.number();
-                    self.libraries.send_updates(manager, &own, texts, nonce, now.mono, out);
-                }
-                self.libraries.take_replies(&assigned, now.mono)
-            }
-            None => self.libraries.abandon(),
-        };
+        if is_owner && self.may(Operation::MoveSlots(now.mono)) {
+            let open = own.slots.iter().filter(|slot| !self.slot_pause.is_closed(*slot));
+            let own = Report { slots: open.collect(), ..own.clone() };
+            let (manager, texts) = (&mut self.manager, &self.data.keyspace.functions);
+            self.libraries.send_updates(manager, &own, texts, self.random.number(), now.mono, out);
+        }
+        let replies =
+            if is_owner { self.libraries.take_replies(now.mono) } else { self.libraries.abandon() };
         for (conn, reply) in replies {
             self.sessions.reply_deferred(conn, Awaited::Settings, &reply, out);
         }
