@@ -51,12 +51,32 @@ impl Slots {
 
     /// The set union.
     pub fn union(&self, other: &Slots) -> Slots {
-        self.iter().chain(other.iter()).collect()
+        Slots::merged([&self.runs[..], &other.runs].concat())
     }
 
     /// The set difference.
     pub fn without(&self, other: &Slots) -> Slots {
-        self.iter().filter(|slot| !other.contains(*slot)).collect()
+        self.complement().union(other).complement()
+    }
+
+    fn complement(&self) -> Slots {
+        let starts = [0].into_iter().chain(self.runs.iter().map(|(_, last)| last + 1));
+        let ends = self.runs.iter().map(|(first, _)| *first).chain([SLOTS as u16]);
+        let gaps = starts.zip(ends).filter(|(start, end)| start < end);
+        Slots { runs: gaps.map(|(start, end)| (start, end - 1)).collect() }
+    }
+
+    /// The slots of ranges in any order, which may touch or overlap.
+    fn merged(mut ranges: Vec<(u16, u16)>) -> Slots {
+        ranges.sort_unstable();
+        let mut runs: Vec<(u16, u16)> = Vec::new();
+        for (first, last) in ranges {
+            match runs.last_mut() {
+                Some((_, end)) if first <= *end + 1 => *end = last.max(*end),
+                _ => runs.push((first, last)),
+            }
+        }
+        Slots { runs }
     }
 
     /// Formats the set as `0-5460,7000`.
@@ -70,17 +90,7 @@ impl Slots {
 
 impl FromIterator<u16> for Slots {
     fn from_iter<I: IntoIterator<Item = u16>>(slots: I) -> Self {
-        let mut slots: Vec<u16> = slots.into_iter().collect();
-        slots.sort_unstable();
-        slots.dedup();
-        let mut runs: Vec<(u16, u16)> = Vec::new();
-        for slot in slots {
-            match runs.last_mut() {
-                Some((_, last)) if *last + 1 == slot => *last = slot,
-                _ => runs.push((slot, slot)),
-            }
-        }
-        Slots { runs }
+        Slots::merged(slots.into_iter().map(|slot| (slot, slot)).collect())
     }
 }
 
@@ -113,5 +123,26 @@ mod tests {
         assert_eq!(inside, slots.iter().collect::<Vec<_>>());
         assert_eq!(Slots::all().without(&slots).len(), SLOTS - 5);
         assert!(Slots::default().is_empty() && !Slots::all().is_empty());
+    }
+
+    #[test]
+    fn union_and_difference_agree_with_the_slots_of_each_set() {
+        // Every subset of the first three and the last three slots.
+        let edges = [0, 1, 2, 16381, 16382, 16383];
+        let set = |bits: u32| -> Slots {
+            edges
+                .into_iter()
+                .zip(0..)
+                .filter(|(_, bit)| bits >> bit & 1 == 1)
+                .map(|it| it.0)
+                .collect()
+        };
+        for a in 0..64 {
+            for b in 0..64 {
+                assert_eq!(set(a).union(&set(b)), set(a | b));
+                assert_eq!(set(a).without(&set(b)), set(a & !b));
+            }
+        }
+        assert_eq!(Slots::all().without(&set(0b10_0010)).plain(), "0,2-16382");
     }
 }

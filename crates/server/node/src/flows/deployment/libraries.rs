@@ -98,11 +98,8 @@ impl Node {
         }
         let libraries = &mut self.data.keyspace.functions;
         let changes = self.libraries.accept(update, libraries);
-        apply(
-            changes.ok_or("ERR This server has a later update")?,
-            libraries,
-            &mut self.data.effects,
-        );
+        let changes = changes.ok_or("ERR This server has a later update")?;
+        apply(changes, libraries, &mut self.data.effects);
         // An earlier attempt may have made the change, and may not be committed yet.
         self.held.await_all_writes(session);
         Ok(())
