@@ -68,7 +68,7 @@ fn a_client_that_sends_a_change_to_every_primary_gets_the_replies_of_redis() {
     for (words, reply) in steps {
         assert_eq!(clients.each_mut().map(|client| client.call(&words)), [reply; 2]);
     }
-    for (words, reply) in steps.repeat(5) {
+    for (words, reply) in steps {
         for client in &mut clients {
             client.send(&request(&words));
         }
@@ -77,20 +77,6 @@ fn a_client_that_sends_a_change_to_every_primary_gets_the_replies_of_redis() {
     assert_eq!(clients[0].call(&load), "a");
     let other_code = clients[1].call(&["FUNCTION", "LOAD", &library("a", 2)]);
     assert_eq!(other_code, "-ERR Library 'a' already exists");
-}
-
-#[test]
-fn concurrent_changes_of_one_library_leave_the_same_code_on_all_shards() {
-    let cluster = Deployment::start(4, &format!("{TWO_SHARDS}\n{PATIENT}"));
-    let mut clients = primaries(&cluster);
-    for round in 0..20 {
-        for (client, result) in clients.iter_mut().zip(2 * round..) {
-            client.send(&request(&["FUNCTION", "LOAD", "REPLACE", &library("a", result)]));
-        }
-        assert_eq!(clients.each_mut().map(|client| client.replies(1)), [["a"]; 2]);
-        let [first, second] = clients.each_mut().map(|client| client.integer("FCALL a 0"));
-        assert_eq!((first, first / 2), (second, round.into()));
-    }
 }
 
 #[test]

@@ -59,8 +59,8 @@ impl Node {
         }
         let is_owner = self.is_member() && self.role.is_primary() && !own.slots.is_empty();
         if is_owner && self.may(Operation::MoveSlots(now.mono)) {
-            let open = own.slots.iter().filter(|slot| !self.slot_pause.is_closed(*slot));
-            let own = Report { slots: open.collect(), ..own.clone() };
+            let closed = own.slots.iter().filter(|slot| self.slot_pause.is_closed(*slot));
+            let own = Report { slots: own.slots.without(&closed.collect()), ..own.clone() };
             let (manager, texts) = (&mut self.manager, &self.data.keyspace.functions);
             self.libraries.send_updates(manager, &own, texts, self.random.number(), now.mono, out);
         }

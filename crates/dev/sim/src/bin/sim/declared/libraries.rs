@@ -129,8 +129,8 @@ mod tests {
     use crate::lossless::Persistence;
     use deployment::Shape;
 
-    #[test]
-    fn the_manager_repairs_changes_that_have_reached_only_one_shard() -> Outcome<()> {
+    /// A cluster of three shards whose own library clients are idle, and its primaries.
+    fn cluster() -> Outcome<(Site, Vec<usize>)> {
         let shape = Shape { is_cluster: true, shards: 3, replicas: 1 };
         let plan = Plan { shape, persistence: Persistence::Always, spares: 0, ..Plan::new(1) };
         let mut site = Site::new(&plan);
@@ -142,15 +142,41 @@ mod tests {
         site.settle(0)?;
         let is_primary = |number: &usize| site.report(*number).is_some_and(|own| own.is_serving);
         let primaries = Vec::from_iter(site.running().into_iter().filter(is_primary));
+        Ok((site, primaries))
+    }
+
+    fn library(name: &str, result: usize) -> String {
+        format!(
+            "#!lua name={name}\nredis.register_function('{name}', function() return {result} end)"
+        )
+    }
+
+    #[test]
+    fn concurrent_changes_of_one_library_leave_the_same_code_on_all_shards() -> Outcome<()> {
+        let (mut site, primaries) = cluster()?;
+        for round in 1..=5 {
+            for &number in &primaries {
+                let text = library("a", 100 * round + number);
+                site.send(number, &["FUNCTION", "LOAD", "REPLACE", &text]);
+            }
+            site.run(Span::secs(1))?;
+            let results = primaries.iter().map(|number| site.ask(*number, &["FCALL", "a", "0"]));
+            let results = results.collect::<Outcome<BTreeSet<_>>>()?;
+            let is_new = |result: &String| result.contains(&format!("{round}0"));
+            assert!(results.len() == 1 && results.iter().flatten().any(is_new), "{results:?}");
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn the_manager_repairs_changes_that_have_reached_only_one_shard() -> Outcome<()> {
+        let (mut site, primaries) = cluster()?;
         for &number in &primaries {
             // A primary leaves it to a proxy to send the command to the other shards.
             site.ask(number, &["DEPLOYMENT", "PROXIED"])?;
-            for name in ["common".into(), format!("own{number}")] {
-                let text = format!(
-                    "#!lua name={name}\n\
-                     redis.register_function('{name}', function() return {number} end)"
-                );
-                assert!(site.ask(number, &["FUNCTION", "LOAD", &text])?.is_some());
+            for name in ["common", &format!("own{number}")] {
+                let reply = site.ask(number, &["FUNCTION", "LOAD", &library(name, number)])?;
+                assert!(reply.is_some());
             }
         }
         site.run(Span::secs(2))?;
