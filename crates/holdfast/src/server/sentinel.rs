@@ -137,8 +137,7 @@ fn read_settings(config: &Config, lines: &[SentinelLine], path: &str) -> Result<
     };
     let mut all = words(lines);
     if path != config.process.source.path {
-        let (_, saved) =
-            read_sentinel(&wire::text_file::normalize(&text), &mut |_| Ok(Vec::new()))?;
+        let (_, saved) = read_sentinel(&text, &mut |_| Ok(Vec::new()))?;
         all = sentinel::merge_state(all, words(&saved));
     }
     let may_run = |path: &str| access(path, Access::EXEC_OK).is_ok();

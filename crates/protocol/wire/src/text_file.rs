@@ -1,23 +1,16 @@
-//! Normalizes the encoding and line endings of configuration files.
+//! Normalizes the encoding and line endings of the files that people edit.
 
 use alloc::borrow::Cow;
-use alloc::string::String;
-use alloc::vec::Vec;
+use encoding_rs::{Encoding, UTF_8};
 
 /// The size of the largest configuration or ACL file that is read.
 pub const MAX_BYTES: u64 = 256 << 20;
 /// The error for a larger one.
 pub const TOO_LARGE: &str = "the file is larger than 256 MiB";
 
-/// Removes a byte order mark, converts UTF-16 to UTF-8, and converts CR-only line endings to `\n`.
-/// All other bytes are unchanged.
+/// Applies [`decode`], and converts CR-only line endings to `\n`.
 pub fn normalize(text: &[u8]) -> Cow<'_, [u8]> {
-    let text = match text {
-        [0xEF, 0xBB, 0xBF, text @ ..] => Cow::Borrowed(text),
-        [0xFF, 0xFE, text @ ..] => Cow::Owned(wide(text, u16::from_le_bytes)),
-        [0xFE, 0xFF, text @ ..] => Cow::Owned(wide(text, u16::from_be_bytes)),
-        text => Cow::Borrowed(text),
-    };
+    let text = decode(text);
     // Classic Mac OS line endings.
     if text.contains(&b'\r') && !text.contains(&b'\n') {
         return text.iter().map(|byte| if *byte == b'\r' { b'\n' } else { *byte }).collect();
@@ -25,15 +18,21 @@ pub fn normalize(text: &[u8]) -> Cow<'_, [u8]> {
     text
 }
 
-fn wide(text: &[u8], unit: fn([u8; 2]) -> u16) -> Vec<u8> {
-    let (pairs, _) = text.as_chunks::<2>();
-    let units: Vec<u16> = pairs.iter().map(|pair| unit(*pair)).collect();
-    String::from_utf16_lossy(&units).into_bytes()
+/// Removes a byte order mark, and converts the text to UTF-8 if the mark says that it is UTF-16.
+///
+/// Other text is not validated, because a password or a Lua string may contain any bytes.
+pub fn decode(text: &[u8]) -> Cow<'_, [u8]> {
+    match Encoding::for_bom(text) {
+        None => Cow::Borrowed(text),
+        Some((encoding, mark_len)) if encoding == UTF_8 => Cow::Borrowed(&text[mark_len..]),
+        Some((encoding, _)) => Cow::Owned(encoding.decode(text).0.into_owned().into_bytes()),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use alloc::vec::Vec;
 
     #[test]
     fn a_file_says_the_same_however_it_is_saved() {
@@ -49,5 +48,6 @@ mod tests {
         for kept in [&b"a\r\nb \xff"[..], b"", b"\xff"] {
             assert_eq!(normalize(kept), kept);
         }
+        assert_eq!(normalize(b"\xef\xbb\xbfrequirepass \xe4"), &b"requirepass \xe4"[..]);
     }
 }

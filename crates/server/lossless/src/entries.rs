@@ -33,8 +33,7 @@ impl Entry {
 /// # Errors
 /// Why it is damaged.
 pub fn read(content: &[u8]) -> Result<Vec<Entry>, String> {
-    let content = wire::text_file::normalize(content);
-    let text = String::from_utf8_lossy(&content);
+    let text = String::from_utf8_lossy(content);
     if LATER.starts_with(text.trim()) {
         return Err("it is empty".into());
     }

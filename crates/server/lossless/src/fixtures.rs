@@ -10,7 +10,7 @@ const RECORD: &str = "00000000000000aa 3.f 7 on \
 /// The file as it was written, and as an editor may have saved it.
 fn variants(text: &str) -> [String; 4] {
     let upper = text.replace("\nrecord", "\nRECORD").replace("\nshard", "\nSHARD");
-    let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let windows = text.replace('\n', "\r\n");
     [text.into(), windows, text.replace('\n', "\r"), upper.replace(' ', " \t")]
 }
 

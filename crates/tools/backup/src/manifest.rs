@@ -185,9 +185,8 @@ impl Manifest {
     }
 
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, Invalid> {
-        let text = wire::text_file::normalize(bytes);
         let file: Value =
-            serde_json::from_slice(&text).map_err(|_| Invalid::Damaged("not JSON"))?;
+            serde_json::from_slice(bytes).map_err(|_| Invalid::Damaged("not JSON"))?;
         match file["format"].as_u64().ok_or(Invalid::Damaged("no format version"))? {
             format if format > FORMAT => return Err(Invalid::Newer(format)),
             _ if file["sha256"] != checksum(&file["backup"]) => {
@@ -307,7 +306,6 @@ mod tests {
         let parse =
             |from: &str, to: &str| Manifest::parse(manifest.encode().replace(from, to).as_bytes());
         assert_eq!(parse("\n", "\r\n \t").as_ref(), Ok(&manifest));
-        assert_eq!(parse("{\n  \"format", "\u{feff}{\"format").as_ref(), Ok(&manifest));
         assert_eq!(parse("16383", "16382"), Err(Invalid::Damaged("wrong checksum")));
         assert_eq!(parse("\"format\": 1", "\"format\": 3"), Err(Invalid::Newer(3)));
         assert_eq!(parse("}\n", ""), Err(Invalid::Damaged("not JSON")));

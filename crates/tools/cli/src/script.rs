@@ -8,11 +8,7 @@ pub(super) fn call(path: &Path, words: &[Vec<u8>]) -> Result<Vec<Vec<u8>>, Strin
     let text = fs::read(path).map_err(|error| {
         format!("Can't open file '{}': {}", path.display(), client::reason(&error))
     })?;
-    if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") {
-        return Err(format!("'{}' is UTF-16: save it as UTF-8", path.display()));
-    }
-    // Strip a UTF-8 byte order mark.
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&text);
+    let text = wire::text_file::decode(&text);
     let comma = words.iter().position(|word| word == b",");
     let (keys, args) = match comma {
         Some(comma) => (&words[..comma], &words[comma + 1..]),
@@ -44,6 +40,9 @@ mod tests {
         assert_eq!(called("a b , c , d"), "return 1|2|a|b|c|,|d");
         assert_eq!(called("a b"), "return 1|2|a|b");
         assert_eq!(called(""), "return 1|0");
+        let utf_16 = "\u{feff}return 2".encode_utf16().flat_map(u16::to_le_bytes);
+        std::fs::write(&path, Vec::from_iter(utf_16)).unwrap();
+        assert_eq!(called(""), "return 2|0");
         let missing = call(Path::new("/no/such"), &[]).unwrap_err();
         assert_eq!(missing, "Can't open file '/no/such': No such file or directory");
     }

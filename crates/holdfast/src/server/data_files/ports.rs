@@ -12,12 +12,12 @@ pub(super) const NAME: &str = "holdfast.ports";
 const HEAD: &str = "# Servers of several ports share this directory. Whose data is where:\n";
 
 /// Parses the owners leniently, because operators may edit the file.
-fn parse(text: &str) -> BTreeMap<String, u16> {
+fn parse(file: &[u8]) -> BTreeMap<String, u16> {
     let entry = |line: &str| {
         let (port, name) = line.trim().split_once(char::is_whitespace)?;
         Some((name.trim_start().to_string(), port.parse().ok()?))
     };
-    text.trim_start_matches('\u{feff}').lines().filter_map(entry).collect()
+    String::from_utf8_lossy(&wire::text_file::normalize(file)).lines().filter_map(entry).collect()
 }
 
 /// The content of `holdfast.ports`.
@@ -30,8 +30,7 @@ pub(super) struct Ports {
 impl Ports {
     pub(super) fn read(dir: &Path) -> Ports {
         let path = dir.join(NAME);
-        let text = std::fs::read(&path).unwrap_or_default();
-        let owners = parse(&String::from_utf8_lossy(&text));
+        let owners = parse(&std::fs::read(&path).unwrap_or_default());
         Ports { path, owners, changed: false }
     }
 
@@ -75,11 +74,11 @@ mod tests {
 
     #[test]
     fn names_are_found_as_they_were_written_and_as_people_save_them() {
-        let owners = parse(FIRST);
+        let owners = parse(FIRST.as_bytes());
         let all = [("appendonlydir-6380", 6380), ("dump 2.rdb", 6380), ("dump.rdb", 6379)];
         assert_eq!(owners, BTreeMap::from(all.map(|(name, port)| (name.to_string(), port))));
         let edited =
             format!("\u{feff}{}", FIRST.replace('\n', " \r\n ").replace("6380 a", "6380\ta"));
-        assert_eq!(parse(&edited), owners);
+        assert_eq!(parse(edited.as_bytes()), owners);
     }
 }

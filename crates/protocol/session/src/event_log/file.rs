@@ -9,7 +9,6 @@ use machine::{
     FileError, FileErrorKind, FileId, FileOp, FileOutput, Instant, Level, OpenMode, Out, Span,
     Ticket,
 };
-use wire::text_file;
 
 /// A file with more lines is replaced by the current history.
 const COMPACT_LINES: usize = 2 * CAPACITY;
@@ -149,8 +148,7 @@ impl HistoryFile {
     }
 
     fn load(&mut self, bytes: &[u8], now: Instant, out: &mut Out) -> Vec<Entry> {
-        let text = text_file::normalize(bytes);
-        let lines = text.split_inclusive(|byte| *byte == b'\n');
+        let lines = bytes.split_inclusive(|byte| *byte == b'\n');
         let lines = lines.filter(|line| !line.trim_ascii().is_empty());
         // A line without its ending was cut off, perhaps within a number.
         let parse = |line: &[u8]| Entry::parse(line.strip_suffix(b"\n")?);
@@ -164,11 +162,7 @@ impl HistoryFile {
         }
         (self.is_loaded, self.lines) = (true, Some(parsed.len()));
         // Not later: in a restart loop that time would never come.
-        if damaged > 0
-            || *text != *bytes
-            || parsed.len() > COMPACT_LINES
-            || bytes.len() >= MAX_BYTES
-        {
+        if damaged > 0 || parsed.len() > COMPACT_LINES || bytes.len() >= MAX_BYTES {
             (self.lines, self.replace_at) = (None, Some(now));
         }
         parsed.into_iter().rev().flatten().collect()

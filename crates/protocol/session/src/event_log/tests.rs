@@ -205,7 +205,7 @@ fn a_deleted_file_is_restored_and_a_new_port_moves_it() {
 
 #[test]
 fn damaged_lines_are_dropped_and_unknown_events_and_fields_are_kept() {
-    let text = b"\xEF\xBB\xBF1 future size=7 note=\"a b\"\r\n\r\nx y\n2 a b\n3 a b=\"\n4 a\0\n\
+    let text = b"1 future size=7 note=\"a b\"\r\n\r\nx y\n2 a b\n3 a b=\"\n4 a\0\n\
                  5 promoted epoch=x new=\r\n6 promoted epoch=12";
     let mut rig = Rig::new(Some(text));
     rig.record("started", 1);

@@ -142,7 +142,7 @@ impl Record {
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, ParseError> {
         let text = String::from_utf8_lossy(bytes);
         let (mut record, mut previous) = (Record::unreadable(), None);
-        for (line, number) in text.trim_start_matches('\u{feff}').lines().zip(1..) {
+        for (line, number) in text.lines().zip(1..) {
             let words: Vec<&str> = line.split_whitespace().collect();
             record.parse_line(&words, &mut previous).ok_or(ParseError::Line(number))?;
         }
@@ -361,10 +361,9 @@ mod tests {
     }
 
     #[test]
-    fn a_bom_crlf_spacing_and_unknown_lines_are_tolerated() {
+    fn crlf_spacing_and_unknown_lines_are_tolerated() {
         let (_, body) = SECOND.split_once('\n').unwrap();
-        let edited =
-            format!("\u{feff}{}later 1\n", body.replace('\n', " \r\n").replace(' ', " \t"));
+        let edited = format!("{}later 1\n", body.replace('\n', " \r\n").replace(' ', " \t"));
         assert_eq!(Record::parse(edited.as_bytes()), Record::parse(SECOND.as_bytes()));
     }
 

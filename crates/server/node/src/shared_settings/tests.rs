@@ -20,7 +20,7 @@ fn start(text: &str, maxmemory: &str) -> (SharedSettings, Config) {
 
 #[test]
 fn the_file_of_the_first_format_overrides_the_configuration() {
-    let untidy = format!("\u{feff}{}", FIXTURE.replace('\n', " \r\n\r\n").replace(" =", " \t="));
+    let untidy = FIXTURE.replace('\n', " \r\n\r\n").replace(" =", " \t=");
     for text in [FIXTURE, &untidy] {
         let (shared, config) = start(text, "1000");
         let acl = &config.admission.acl;

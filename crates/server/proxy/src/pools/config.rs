@@ -294,7 +294,6 @@ gamma:
             [b"\xef\xbb\xbf", PLAIN.as_bytes()].concat(),
             [b"\xff\xfe", &utf_16(u16::to_le_bytes)[..]].concat(),
             [b"\xfe\xff", &utf_16(u16::to_be_bytes)[..]].concat(),
-            utf_16(u16::to_le_bytes),
             PLAIN.replace('\n', "\r\n").into_bytes(),
             PLAIN.replace('\n', "\r").into_bytes(),
             PLAIN.replace(": ", ":\t").into_bytes(),
@@ -354,5 +353,8 @@ gamma:
         }
         let latin = NutcrackerConfig::read(b"# caf\xe9\n").unwrap_err();
         assert_eq!(latin.line, Some(1));
+        let unmarked: Vec<u8> = PLAIN.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let unmarked = NutcrackerConfig::read(&unmarked).unwrap_err();
+        assert!(unmarked.message.contains("UTF-16 without a byte order mark"), "{unmarked}");
     }
 }

@@ -42,7 +42,7 @@ impl Manifest {
     /// # Errors
     /// If the manifest is empty or a line is invalid.
     pub fn parse(text: &[u8]) -> Result<Self, ManifestError> {
-        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+        let text = &*wire::text_file::normalize(text);
         if text.is_empty() {
             return Err(ManifestError { line: None, why: "Found an empty AOF manifest" });
         }

@@ -26,11 +26,11 @@ impl Preferences {
 
     fn read(bytes: &[u8]) -> Self {
         let mut preferences = Preferences::default();
-        if bytes.contains(&0) {
+        let text = wire::text_file::decode(bytes);
+        if text.contains(&0) {
             say!(".redisclirc: not a plain text file; save it as UTF-8");
             return preferences;
         }
-        let text = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
         for line in text.split(|byte| matches!(byte, b'\r' | b'\n')) {
             let words = wire::words::split(line).unwrap_or_else(|_| vec![line.to_vec()]);
             if words.first().is_some_and(|word| !word.starts_with(b"#")) {

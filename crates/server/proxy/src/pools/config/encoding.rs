@@ -3,39 +3,28 @@
 use super::error::{PoolConfigError, quoted};
 use super::pool::KEYS;
 
-/// Returns the text without a byte order mark.
+/// Returns the text without a byte order mark. A file without that mark must be UTF-8.
 pub(super) fn decode(file: &[u8]) -> Result<String, PoolConfigError> {
-    let text = match *file {
-        [0xff, 0xfe, ..] => utf_16(&file[2..], u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] => utf_16(&file[2..], u16::from_be_bytes)?,
-        // UTF-16 without a byte order mark: every other byte of ASCII text is zero.
-        [_, 0, ..] => utf_16(file, u16::from_le_bytes)?,
-        [0, ..] => utf_16(file, u16::from_be_bytes)?,
-        _ => utf_8(file)?,
-    };
+    let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(file);
+    if is_malformed {
+        let valid = text.chars().take_while(|c| *c != char::REPLACEMENT_CHARACTER);
+        let line = 1 + valid.filter(|c| *c == '\n').count();
+        let name = encoding.name();
+        let what = format!("contains a character that is not {name}: save the file as UTF-8");
+        return Err(PoolConfigError::at(line, what));
+    }
     check(&text)?;
-    Ok(text)
-}
-
-fn utf_8(file: &[u8]) -> Result<String, PoolConfigError> {
-    let file = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file);
-    let text = str::from_utf8(file).map_err(|error| {
-        let line = 1 + file[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count();
-        PoolConfigError::at(line, "contains a character that is not UTF-8: save the file as UTF-8")
-    })?;
-    Ok(String::from(text))
-}
-
-fn utf_16(file: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, PoolConfigError> {
-    let (pairs, _) = file.as_chunks::<2>();
-    char::decode_utf16(pairs.iter().map(|pair| unit(*pair)))
-        .collect::<Result<String, _>>()
-        .map_err(|_| PoolConfigError::whole("is neither UTF-8 nor UTF-16: save the file as UTF-8"))
+    Ok(text.into_owned())
 }
 
 /// Rejects text that looks correct on screen but means something else in YAML.
 fn check(text: &str) -> Result<(), PoolConfigError> {
     for (line, at) in text.lines().zip(1..) {
+        if line.contains('\0') {
+            let what = "holds a NUL byte, as UTF-16 without a byte order mark does: \
+                        save the file as UTF-8";
+            return Err(PoolConfigError::at(at, what));
+        }
         let control = |c: &char| c.is_control() && !matches!(c, '\t' | '\r');
         if let Some(control) = line.chars().find(control) {
             let what = format!("holds a control character: {}", quoted(&control.to_string()));

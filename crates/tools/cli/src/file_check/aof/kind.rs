@@ -57,7 +57,7 @@ fn guess(head: &[u8]) -> Kind {
     if head.len() >= 8 && is_snapshot(head) {
         return Kind::Snapshot;
     }
-    let text = head.strip_prefix("\u{feff}".as_bytes()).unwrap_or(head);
+    let text = wire::text_file::normalize(head);
     for line in text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_start) {
         if matches!(line.first(), Some(b'*' | b'$')) {
             return Kind::Commands;
