@@ -101,7 +101,7 @@ fn server_config(
         source: config.repl.source.parse().ok(),
         admission: config.admission.clone(),
         clients_with_proxy: Some(clients_with_proxy),
-        run_id: run_id.iter().map(|byte| format!("{byte:02x}")).collect(),
+        run_id: base16ct::lower::encode_string(&run_id),
         version: wire::REDIS_VERSION,
         path: config.process.source.path.clone(),
         history_path: Some(history_path(config)),

@@ -32,7 +32,7 @@ pub const DEFAULT_USER: &[u8] = b"default";
 
 /// The hash of a password, as ACL LIST shows it.
 pub fn password_hash(password: &[u8]) -> String {
-    user::hex(&user::hash(password))
+    base16ct::lower::encode_string(&user::hash(password))
 }
 
 /// The same hash as bytes, as in [`User::password_digests`].

@@ -65,8 +65,8 @@ impl Identity {
 
 /// The fields of a certificate that INFO shows.
 pub(crate) fn info(certificate: &Certificate) -> CertificateInfo {
-    let digits = certificate.serial().iter().skip_while(|byte| **byte == 0);
-    let serial: String = digits.map(|byte| format!("{byte:02X}")).collect();
+    let bytes = certificate.serial().iter().copied().skip_while(|byte| *byte == 0);
+    let serial = base16ct::upper::encode_string(&Vec::from_iter(bytes));
     let serial = if serial.is_empty() { "0".into() } else { serial };
     CertificateInfo { serial, not_after_s: certificate.validity_s()[1] }
 }

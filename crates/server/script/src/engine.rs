@@ -10,7 +10,6 @@ use mlua::chunk::Compiler;
 use mlua::{Function, Lua, LuaString, Result, Table, Value};
 use sha1::{Digest, Sha1};
 use std::cell::{Cell, OnceCell};
-use std::fmt::Write;
 use std::rc::Rc;
 use wire::reply::{Protocol, Reply};
 
@@ -272,12 +271,7 @@ fn native(lua: &Lua, shared: &Rc<Shared>, spoken: &Rc<Cell<Protocol>>) -> Result
 
 /// Returns the SHA-1 of a script in hexadecimal, as used by EVALSHA.
 pub fn digest(text: &[u8]) -> String {
-    let mut digits = String::with_capacity(40);
-    for byte in Sha1::digest(text) {
-        // Writing to a String cannot fail.
-        let _ = write!(digits, "{byte:02x}");
-    }
-    digits
+    base16ct::lower::encode_string(&Sha1::digest(text))
 }
 
 /// Normalizes an error message: strips a leading `-`, and prefixes `ERR` if it is a single word.

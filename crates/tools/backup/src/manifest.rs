@@ -99,7 +99,7 @@ impl From<Invalid> for io::Error {
 }
 
 pub(super) fn hex(digest: Sha256) -> String {
-    digest.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
+    base16ct::lower::encode_string(&digest.finalize())
 }
 
 pub(super) fn parse_slots(runs: &Value) -> Option<Slots> {

@@ -47,7 +47,5 @@ impl AccessRules {
 }
 
 fn hash_rule(password: &[u8]) -> String {
-    Sha256::digest(password)
-        .iter()
-        .fold(String::from("#"), |rule, byte| format!("{rule}{byte:02x}"))
+    format!("#{}", base16ct::lower::encode_string(&Sha256::digest(password)))
 }

@@ -3,12 +3,13 @@
 use super::file_queue::{FileQueue, FileRequest};
 use super::log::Log;
 use super::selector::Selector;
-use super::user::{Hash, InvalidRule, RuleError, User, hash, hex};
+use super::user::{Hash, InvalidRule, RuleError, User, hash};
 use super::{Acl, DEFAULT_USER, Databases};
 use crate::admission::Admission;
 use crate::connection::{Mode, wrong_arity};
 use crate::introspect::exists;
 use crate::session::Session;
+use base16ct::lower::encode_string as hex;
 use machine::{FileOp, Now, Out, Ticket};
 use std::sync::Arc;
 use wire::command::{self, CommandId, category};

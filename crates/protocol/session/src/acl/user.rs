@@ -243,7 +243,11 @@ impl User {
     pub(super) fn describe(&self, in_selector: fn(Vec<u8>) -> Vec<u8>) -> Vec<Vec<u8>> {
         let mut words = vec![b"user".to_vec(), self.name.to_vec()];
         words.extend(self.flags().into_iter().map(Vec::from));
-        words.extend(self.passwords.iter().map(|hash| format!("#{}", hex(hash)).into_bytes()));
+        words.extend(
+            self.passwords
+                .iter()
+                .map(|hash| format!("#{}", base16ct::lower::encode_string(hash)).into_bytes()),
+        );
         words.extend(self.selectors[0].rules());
         for selector in &self.selectors[1..] {
             let first = words.len();
@@ -281,13 +285,7 @@ pub(super) fn hash(password: &[u8]) -> Hash {
     Sha256::digest(password).into()
 }
 
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 pub(super) fn parse_hash(digits: &[u8]) -> Result<Hash, RuleError> {
-    let value = |digit: u8| b"0123456789abcdef".iter().position(|known| *known == digit);
-    let byte = |pair: &[u8]| Some((value(pair[0])? << 4 | value(*pair.get(1)?)?) as u8);
-    let bytes: Option<Vec<u8>> = digits.chunks(2).map(byte).collect();
+    let bytes = base16ct::lower::decode_vec(digits).ok();
     bytes.and_then(|bytes| bytes.try_into().ok()).ok_or(RuleError::BadHash)
 }
