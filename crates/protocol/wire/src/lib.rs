@@ -13,6 +13,7 @@ mod error;
 pub mod glob;
 pub mod maintenance;
 pub mod number;
+pub mod percent;
 pub mod proxied;
 pub mod reply;
 pub mod reply_scanner;

@@ -6,6 +6,7 @@
 
 use crate::Address;
 use wire::number::leading;
+use wire::percent;
 
 /// The parts that a URI has.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
@@ -102,25 +103,12 @@ fn split_address(address: &[u8]) -> (&[u8], &[u8]) {
     split_at_byte(address, b':').unwrap_or((address, b""))
 }
 
-/// Decodes percent escapes.
+/// Decodes percent escapes. The errors are those of redis-cli, which reports the first one.
 fn decode(text: &[u8]) -> Result<Vec<u8>, UriError> {
-    let mut decoded = Vec::with_capacity(text.len());
-    let mut rest = text;
-    while let Some((first, behind)) = rest.split_first() {
-        rest = behind;
-        if *first != b'%' {
-            decoded.push(*first);
-            continue;
-        }
-        if rest.is_empty() {
-            return Err(UriError::IncompleteEscape);
-        }
-        let digit = |at: usize| char::from(*rest.get(at)?).to_digit(16);
-        let (high, low) = digit(0).zip(digit(1)).ok_or(UriError::IllegalEscape)?;
-        decoded.push((high * 16 + low) as u8);
-        rest = &rest[2..];
-    }
-    Ok(decoded)
+    percent::decode(text).ok_or_else(|| match text.strip_suffix(b"%").and_then(percent::decode) {
+        Some(_) => UriError::IncompleteEscape,
+        None => UriError::IllegalEscape,
+    })
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 use core::fmt::Write;
 use machine::{Instant, Span};
 use wire::bus::{SlotSet, flag};
+use wire::percent::{self, AsciiSet, NON_ALPHANUMERIC};
 use wire::slot::SLOTS;
 
 /// Names of flags, in the order they are written.
@@ -83,25 +84,12 @@ pub(crate) fn render_given_up(nodes: &BTreeSet<NodeId>) -> String {
 
 /// A zone is any text, so each byte that could end a field is written as `%XX`.
 fn escape(zone: &str) -> String {
-    let escaped = |byte: u8| {
-        if byte.is_ascii_alphanumeric() || b"-_.".contains(&byte) {
-            char::from(byte).into()
-        } else {
-            format!("%{byte:02X}")
-        }
-    };
-    zone.bytes().map(escaped).collect::<Vec<String>>().concat()
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+    percent::encode(zone.as_bytes(), ESCAPED).collect()
 }
 
 fn unescape(text: &str) -> Option<String> {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next()?.as_bytes().to_vec();
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2)?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend_from_slice(rest.as_bytes());
-    }
-    String::from_utf8(bytes).ok()
+    String::from_utf8(percent::decode(text.as_bytes())?).ok()
 }
 
 fn read_client_address(text: &str) -> Option<ClientAddress> {

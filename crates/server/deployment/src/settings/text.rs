@@ -2,33 +2,19 @@
 
 use super::{Entry, Key, Settings, Stamp, Version};
 use lossless::entries;
-use std::fmt::{self, Write};
+use std::fmt;
+use wire::percent::{self, AsciiSet, CONTROLS};
 
 const DELETED: &str = "deleted";
 
 /// Makes any bytes one word of printable ASCII, by `%XX`.
 pub fn escape(bytes: &[u8]) -> String {
-    let mut word = String::with_capacity(bytes.len());
-    for &byte in bytes {
-        if byte.is_ascii_graphic() && !b"%,".contains(&byte) {
-            word.push(char::from(byte));
-        } else {
-            // Writing to a string cannot fail.
-            let _ = write!(word, "%{byte:02X}");
-        }
-    }
-    word
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'%').add(b',');
+    percent::encode(bytes, ESCAPED).collect()
 }
 
 pub(crate) fn unescape(word: &str) -> Option<Vec<u8>> {
-    let mut parts = word.split('%');
-    let mut bytes = parts.next()?.as_bytes().to_vec();
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2)?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend_from_slice(rest.as_bytes());
-    }
-    Some(bytes)
+    percent::decode(word.as_bytes())
 }
 
 fn hexadecimal(word: &str) -> Option<u64> {
