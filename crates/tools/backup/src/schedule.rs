@@ -21,6 +21,8 @@ const RETRY_DELAYS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs
 const CHECK_INTERVALS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(30)];
 /// Within those limits, the time between two checks is this multiple of the time that one takes.
 const CHECK_PAUSE_FACTOR: u32 = 100;
+/// The limit of the options, so that adding one to the uptime of the log cannot overflow.
+const MAX_DURATION_MS: u128 = i64::MAX as u128;
 
 #[derive(clap::Args)]
 #[command(about = None, long_about = None)]
@@ -44,12 +46,13 @@ pub(super) struct Options {
 
 /// In milliseconds.
 fn parse_duration(text: &str) -> std::result::Result<u64, &'static str> {
-    let in_unit = |(unit, seconds): (char, u64)| {
-        let count: u32 = text.strip_suffix(unit)?.parse().ok().filter(|count| *count > 0)?;
-        Some(u64::from(count) * seconds * 1000)
-    };
-    let units = [('s', 1), ('m', 60), ('h', 3600), ('d', 86_400)];
-    units.into_iter().find_map(in_unit).ok_or("expected a number and a unit: 30s, 15m, 6h or 7d")
+    let duration = humantime::parse_duration(text)
+        .map_err(|_| "expected a number and a unit: 30s, 15m, 6h or 7d")?;
+    match duration.as_millis() {
+        ..1000 => Err("expected at least 1s"),
+        millis @ ..=MAX_DURATION_MS => Ok(millis as u64),
+        _ => Err("the duration is too long"),
+    }
 }
 
 /// The snapshots of a running command.
@@ -230,5 +233,22 @@ impl Schedule {
         ];
         metrics.extend(rehearsal.into_iter().flat_map(Record::metrics));
         metrics
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duration_has_a_unit_and_is_at_least_a_second() {
+        for (text, seconds) in
+            [("30s", 30), ("15m", 900), ("6h", 21_600), ("7d", 604_800), ("1h30m", 5400)]
+        {
+            assert_eq!(parse_duration(text), Ok(seconds * 1000), "{text}");
+        }
+        for text in ["", "7", "0", "0s", "500ms", "-1s", "7x", "999999999999d"] {
+            assert!(parse_duration(text).is_err(), "{text}");
+        }
     }
 }

@@ -176,11 +176,7 @@ fn rule(name: &str) -> Result<Rule, String> {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let (digits, unit) = match text.strip_suffix('m') {
-        Some(digits) => (digits, 60),
-        None => (text.strip_suffix('s').unwrap_or(text), 1),
-    };
-    Ok(Duration::from_secs(number(digits)?.saturating_mul(unit)))
+    humantime::parse_duration(text).map_err(|error| format!("'{text}' is no duration: {error}"))
 }
 
 /// The first digits of a commit's name, with room for the seeds that follow.

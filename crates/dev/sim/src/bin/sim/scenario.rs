@@ -78,12 +78,8 @@ pub(crate) fn deployment(line: &str) -> Outcome<(u64, DeploymentSpec)> {
 }
 
 fn span(word: &str) -> Outcome<Span> {
-    let (digits, unit) = match word.strip_suffix("ms") {
-        Some(digits) => (digits, 1),
-        None => (word.strip_suffix('s').unwrap_or(word), 1000),
-    };
-    let number: f64 = digits.parse().map_err(|_| format!("'{word}' is no time"))?;
-    Ok(Span::millis((number * f64::from(unit)).round() as u64))
+    let duration = humantime::parse_duration(word).map_err(|_| format!("'{word}' is no time"))?;
+    Ok(Span::millis(duration.as_millis() as u64))
 }
 
 /// The steps.
