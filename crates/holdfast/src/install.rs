@@ -5,6 +5,7 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
+use tempfile::NamedTempFile;
 
 /// Options of `holdfast install`
 #[derive(clap::Args)]
@@ -56,11 +57,13 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
         fs::create_dir_all(dir).map_err(|error| named(dir, &error))?;
     }
     let program = bin.join("holdfast");
-    let fresh = bin.join(".holdfast.new");
+    let fresh = NamedTempFile::new_in(&bin).map_err(|error| named(&bin, &error))?;
+    // The file is closed first, because a program that is open for writing cannot be run.
+    let fresh = fresh.into_temp_path();
     // A running executable cannot be overwritten, but it can be replaced by a rename.
     let executable = std::env::current_exe().map_err(|error| error.to_string())?;
-    fs::copy(executable, &fresh).map_err(|error| named(&fresh, &error))?;
-    fs::rename(&fresh, &program).map_err(|error| named(&program, &error))?;
+    fs::copy(executable, &fresh).map_err(|error| named(&program, &error))?;
+    fresh.persist(&program).map_err(|failure| named(&program, &failure.error))?;
     for name in NAMES {
         let link = bin.join(name);
         match fs::remove_file(&link) {

@@ -14,7 +14,6 @@ use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, LogWait, Ope
 use rustix::fs::{Advice, FlockOperation, fadvise, flock};
 use rustix::io::Errno;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::num::NonZeroU64;
@@ -24,6 +23,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
+use tempfile::TempPath;
 
 /// The thread sleeps after writing this many bytes.
 const STRETCH: usize = 128 << 10;
@@ -308,25 +308,19 @@ fn replace(path: &Path, data: &[u8], mode: Option<u32>) -> io::Result<()> {
     }
     let allowed = mode.map(Permissions::from_mode);
     let allowed = allowed.or_else(|| Some(fs::metadata(path).ok()?.permissions()));
-    let mut name: OsString = path.as_os_str().into();
-    name.push(format!(".{}.tmp", std::process::id()));
-    let temporary = PathBuf::from(name);
-    let written = (|| {
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(mode.unwrap_or(FILE_MODE));
-        let mut file = options.open(&temporary)?;
-        if let Some(allowed) = allowed {
-            file.set_permissions(allowed)?;
-        }
-        file.write_all(data)?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)
-    })();
-    if written.is_err() {
-        // Report the original error, not a failure to clean up.
-        let _ = fs::remove_file(&temporary);
+    // The next server finds the file of a killed one by this name.
+    let temporary = path.with_added_extension(format!("{}.tmp", std::process::id()));
+    let temporary = TempPath::try_from_path(temporary)?;
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).truncate(true).mode(mode.unwrap_or(FILE_MODE));
+    let mut file = options.open(&temporary)?;
+    if let Some(allowed) = allowed {
+        file.set_permissions(allowed)?;
     }
-    written.and_then(|()| sync_parent_dir(path))
+    file.write_all(data)?;
+    file.sync_all()?;
+    temporary.persist(path)?;
+    sync_parent_dir(path)
 }
 
 fn sync_parent_dir(path: &Path) -> io::Result<()> {
@@ -374,6 +368,19 @@ mod tests {
         symlink(&socket, &link).unwrap();
         assert_eq!(replace(&link, b"text", None).unwrap_err().to_string(), "Not a regular file");
         assert!(fs::metadata(&socket).unwrap().file_type().is_socket());
+    }
+
+    #[test]
+    fn a_replacement_keeps_the_mode_and_leaves_no_temporary_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, directory) = (dir.path().join("a.conf"), dir.path().join("directory"));
+        replace(&file, b"old", Some(0o600)).unwrap();
+        replace(&file, b"new", None).unwrap();
+        assert_eq!(fs::read(&file).unwrap(), b"new");
+        assert_eq!(fs::metadata(&file).unwrap().mode() & 0o777, 0o600);
+        fs::create_dir(&directory).unwrap();
+        assert!(replace(&directory, b"text", None).is_err());
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
     }
 
     #[test]

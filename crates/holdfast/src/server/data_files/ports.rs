@@ -2,8 +2,9 @@
 //! server remains, an operator can delete the file to let that server change its port.
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::fs::Permissions;
 use std::io::{Result, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// The file name.
@@ -22,16 +23,15 @@ fn parse(file: &[u8]) -> BTreeMap<String, u16> {
 
 /// The content of `holdfast.ports`.
 pub(super) struct Ports {
-    path: PathBuf,
+    dir: PathBuf,
     owners: BTreeMap<String, u16>,
     changed: bool,
 }
 
 impl Ports {
     pub(super) fn read(dir: &Path) -> Ports {
-        let path = dir.join(NAME);
-        let owners = parse(&std::fs::read(&path).unwrap_or_default());
-        Ports { path, owners, changed: false }
+        let owners = parse(&std::fs::read(dir.join(NAME)).unwrap_or_default());
+        Ports { dir: dir.into(), owners, changed: false }
     }
 
     /// The port that owns `name`.
@@ -53,14 +53,16 @@ impl Ports {
         if !self.changed {
             return Ok(());
         }
-        let new = self.path.with_extension("ports.new");
-        let mut file = File::create(&new)?;
+        // The servers of other users read it too, unless the umask forbids that.
+        let permissions = Permissions::from_mode(0o666);
+        let mut file = tempfile::Builder::new().permissions(permissions).tempfile_in(&self.dir)?;
         file.write_all(HEAD.as_bytes())?;
         for (name, port) in &self.owners {
             writeln!(file, "{port} {name}")?;
         }
-        file.sync_all()?;
-        std::fs::rename(new, &self.path)
+        file.as_file().sync_all()?;
+        file.persist(self.dir.join(NAME))?;
+        Ok(())
     }
 }
 

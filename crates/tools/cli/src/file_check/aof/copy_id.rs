@@ -6,6 +6,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::Path;
+use tempfile::NamedTempFile;
 
 /// Durably removes the `copy` line of every `lossless-*.conf` in the directory above that of `aof`.
 /// Servers can share a directory, and deleting the ID of another one only costs it a resync.
@@ -46,16 +47,16 @@ fn remove_line(dir: &Path, path: &Path) -> io::Result<()> {
     // The server accepts a file without a checksum, and adds one at its next save.
     let is_kept = |line: &&str| !is_copy(line) && !line.contains("#+ checksum");
     let kept: String = text.split_inclusive('\n').filter(is_kept).collect();
-    let (original, temporary) = (fs::metadata(path)?, path.with_extension("conf.check-aof"));
-    let mut file = File::create(&temporary)?;
+    let (original, temporary) = (fs::metadata(path)?, NamedTempFile::new_in(dir)?);
+    let mut file = temporary.as_file();
     // The server must still be able to read the file after root has run this tool.
     if file.metadata()?.uid() != original.uid() {
-        fchown(&file, Some(original.uid()), Some(original.gid()))?;
+        fchown(file, Some(original.uid()), Some(original.gid()))?;
     }
     file.set_permissions(original.permissions())?;
     file.write_all(kept.as_bytes())?;
     file.sync_all()?;
-    fs::rename(&temporary, path)?;
+    temporary.persist(path)?;
     File::open(dir)?.sync_all()?;
     eprintln!(
         "Deleted the lossless copy ID in {}: this copy is no longer in sync.",
