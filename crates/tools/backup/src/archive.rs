@@ -315,7 +315,7 @@ impl Archive {
         }
         if !header.events.is_empty() {
             // First, so that no segment with events lacks this file.
-            self.put(&EVENTS.file(header.number), serde_json::json!(header.events).to_string())?;
+            self.put(&EVENTS.file(header.number), client::json::compact(&header.events))?;
         }
         let file = LOG.file(header.number);
         match self.storage.create(&file, Shared(bytes)) {

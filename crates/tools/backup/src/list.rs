@@ -1,17 +1,33 @@
 //! `holdfast backup list` and `holdfast backup verify`.
 
 use super::archive::Archive;
-use super::manifest::{Manifest, Shard};
+use super::manifest::{Description, Manifest, Shard};
 use super::progress::Progress;
 use super::timeline::{self, Generations};
 use super::{Error, Result, command, settings, snapshot};
+use client::json;
 use client::table::{align, plural};
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io;
 use survey::units;
 
 const NOT_DECRYPTED: &str = ". Only checksums were checked, because there is no --identity";
+
+#[derive(Serialize)]
+struct BackupJson<'b> {
+    #[serde(flatten)]
+    description: Description<'b>,
+    id: &'b str,
+    /// The latest time that can be restored from this backup.
+    until: u64,
+}
+
+#[derive(Serialize)]
+struct EventJson<'e> {
+    time: u64,
+    command: &'e str,
+}
 
 pub(super) fn print<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) {
     let rows: Vec<_> = std::iter::once(header.map(String::from)).chain(rows).collect();
@@ -35,13 +51,12 @@ pub(super) fn backups(archive: &Archive, as_json: bool) -> Result<bool> {
         eprintln!("{error}. The log ends before this segment.");
     }
     if as_json {
-        let object = |(id, manifest): &(&String, Manifest)| {
-            let mut object = manifest.to_json();
-            object["id"] = json!(id);
-            object["until"] = json!(generations.end(manifest).unwrap_or(manifest.time()));
-            object
-        };
-        println!("{:#}", backups.iter().map(object).collect::<Value>());
+        let objects = backups.iter().map(|(id, manifest)| BackupJson {
+            description: manifest.description(),
+            id,
+            until: generations.end(manifest).unwrap_or(manifest.time()),
+        });
+        println!("{}", json::pretty(&Vec::from_iter(objects)));
     } else {
         let row = |(_, manifest): &(&String, Manifest)| {
             [
@@ -82,8 +97,8 @@ pub(super) fn events(archive: &Archive, as_json: bool) -> Result<bool> {
         }
     }
     if as_json {
-        let object = |(time, command): &(u64, String)| json!({ "time": time, "command": command });
-        println!("{:#}", events.iter().map(object).collect::<Value>());
+        let objects = events.iter().map(|(time, command)| EventJson { time: *time, command });
+        println!("{}", json::pretty(&Vec::from_iter(objects)));
     } else {
         let row = |(time, command): &(u64, String)| {
             let before = units::exact_date(time.saturating_sub(1));

@@ -1,8 +1,10 @@
 //! The description of one backup, and its file format (docs/internals/formats.md).
 
 use super::segment::{Header, Position};
+use client::json;
 use planner::Slots;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::io;
 use wire::slot::SLOTS;
@@ -15,7 +17,7 @@ pub(super) fn format_for(recipients: &[String]) -> u64 {
     if recipients.is_empty() { 1 } else { FORMAT }
 }
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Manifest {
     /// `deployment-name` or the Sentinels' name for the primary; otherwise empty.
     pub(super) source: String,
@@ -29,7 +31,7 @@ pub(super) struct Manifest {
 }
 
 /// The file of users and directives. It has the recipients of the snapshots.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct SavedSettings {
     pub(super) file: String,
     pub(super) sha256: String,
@@ -39,7 +41,7 @@ pub(super) struct SavedSettings {
 }
 
 /// The location's log at the time when a backup was completed. See the fields of [`Header`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct LogState {
     pub(super) id: u32,
     pub(super) end: u64,
@@ -47,14 +49,12 @@ pub(super) struct LogState {
 }
 
 /// The snapshot of one primary.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Shard {
     /// A compressed RDB file, relative to the location.
     pub(super) file: String,
     pub(super) bytes: u64,
     pub(super) sha256: String,
-    /// The public keys to which the file is encrypted, if it is.
-    pub(super) recipients: Vec<String>,
     /// When the snapshot began to arrive, in Unix milliseconds.
     pub(super) time: u64,
     /// The file's keys in other slots are not the shard's. All slots outside a cluster.
@@ -66,10 +66,13 @@ pub(super) struct Shard {
     pub(super) position: Position,
     /// `None` if an earlier release wrote the manifest.
     pub(super) origin: Option<Origin>,
+    /// The public keys to which the file is encrypted, if it is.
+    #[serde(default)]
+    pub(super) recipients: Vec<String>,
 }
 
 /// The state of a primary at the instant of its snapshot.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Origin {
     pub(super) replid: String,
     pub(super) offset: u64,
@@ -77,6 +80,29 @@ pub(super) struct Origin {
     pub(super) memory: u64,
     /// The keys in slots of other shards, which the primary did not serve.
     pub(super) foreign_keys: u64,
+}
+
+/// A manifest as it is stored and listed.
+#[derive(Serialize)]
+pub(super) struct Description<'m> {
+    time: u64,
+    #[serde(flatten)]
+    manifest: &'m Manifest,
+}
+
+/// The file of a manifest.
+#[derive(Serialize, Deserialize)]
+struct ManifestFile {
+    format: u64,
+    sha256: String,
+    /// A [`Description`]. The checksum also covers the fields that this release does not know.
+    backup: Value,
+}
+
+/// The only field that a manifest or a segment of a later format is sure to have.
+#[derive(Deserialize)]
+struct Version {
+    format: u64,
 }
 
 /// Why a manifest cannot be read.
@@ -87,6 +113,8 @@ pub(super) enum Invalid {
     #[error("it has format {0}, and this version reads up to {FORMAT}. Use a newer Holdfast")]
     Newer(u64),
 }
+
+pub(super) const MISSING_FIELD: Invalid = Invalid::Damaged("a field is missing");
 
 impl From<Invalid> for io::Error {
     fn from(invalid: Invalid) -> Self {
@@ -102,15 +130,14 @@ pub(super) fn hex(digest: Sha256) -> String {
     base16ct::lower::encode_string(&digest.finalize())
 }
 
-pub(super) fn parse_slots(runs: &Value) -> Option<Slots> {
-    Slots::from_runs(serde_json::from_value(runs.clone()).ok()?)
-}
-
-/// A file that is not encrypted may lack the field.
-pub(super) fn parse_recipients(json: &Value) -> Option<Vec<String>> {
-    serde_json::from_value::<Option<_>>(json["recipients"].clone())
-        .ok()
-        .map(Option::unwrap_or_default)
+/// Fails unless this release can read the manifest or the header of a segment.
+pub(super) fn check_format(bytes: &[u8]) -> Result<(), Invalid> {
+    match serde_json::from_slice(bytes) {
+        Ok(Version { format }) if format > FORMAT => Err(Invalid::Newer(format)),
+        Ok(_) => Ok(()),
+        Err(error) if error.is_data() => Err(Invalid::Damaged("no format version")),
+        Err(_) => Err(Invalid::Damaged("not JSON")),
+    }
 }
 
 fn checksum(backup: &Value) -> String {
@@ -163,112 +190,26 @@ impl Manifest {
         self.shards.iter().map(|shard| shard.bytes).fold(0, u64::saturating_add)
     }
 
-    pub(super) fn to_json(&self) -> Value {
-        let shards: Value = self.shards.iter().map(Shard::to_json).collect();
-        let log = self.log.map(|log| json!({ "id": log.id, "end": log.end, "uptime": log.uptime }));
-        let settings = self.settings.as_ref().map(|settings| {
-            let SavedSettings { file, sha256, users, directives } = settings;
-            json!({ "file": file, "sha256": sha256, "users": users, "directives": directives })
-        });
-        json!({
-            "time": self.time(), "source": self.source, "generation": self.generation,
-            "log": log, "shards": shards, "settings": settings,
-        })
+    pub(super) fn description(&self) -> Description<'_> {
+        Description { time: self.time(), manifest: self }
     }
 
     pub(super) fn encode(&self) -> String {
-        let (backup, format) = (self.to_json(), format_for(self.recipients()));
-        format!(
-            "{:#}\n",
-            json!({ "format": format, "sha256": checksum(&backup), "backup": backup })
-        )
+        let (backup, format) = (json::value(&self.description()), format_for(self.recipients()));
+        json::pretty(&ManifestFile { format, sha256: checksum(&backup), backup }) + "\n"
     }
 
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, Invalid> {
-        let file: Value =
-            serde_json::from_slice(bytes).map_err(|_| Invalid::Damaged("not JSON"))?;
-        match file["format"].as_u64().ok_or(Invalid::Damaged("no format version"))? {
-            format if format > FORMAT => return Err(Invalid::Newer(format)),
-            _ if file["sha256"] != checksum(&file["backup"]) => {
-                return Err(Invalid::Damaged("wrong checksum"));
-            }
-            _ => {}
+        check_format(bytes)?;
+        let file: ManifestFile = serde_json::from_slice(bytes).map_err(|_| MISSING_FIELD)?;
+        if file.sha256 != checksum(&file.backup) {
+            return Err(Invalid::Damaged("wrong checksum"));
         }
-        let manifest = Manifest::from_json(&file["backup"]);
-        let manifest = manifest.ok_or(Invalid::Damaged("a field is missing"))?;
+        let manifest = Manifest::deserialize(file.backup).map_err(|_| MISSING_FIELD)?;
         if !manifest.has_all_slots() {
             return Err(Invalid::Damaged("its snapshots do not have each slot once"));
         }
         Ok(manifest)
-    }
-
-    fn from_json(backup: &Value) -> Option<Self> {
-        let log = match &backup["log"] {
-            Value::Null => None,
-            log => Some(LogState {
-                id: log["id"].as_u64()?.try_into().ok()?,
-                end: log["end"].as_u64()?,
-                uptime: log["uptime"].as_u64()?,
-            }),
-        };
-        let settings = match &backup["settings"] {
-            Value::Null => None,
-            settings => Some(SavedSettings {
-                file: settings["file"].as_str()?.into(),
-                sha256: settings["sha256"].as_str()?.into(),
-                users: settings["users"].as_u64(),
-                directives: settings["directives"].as_u64(),
-            }),
-        };
-        Some(Manifest {
-            settings,
-            source: backup["source"].as_str()?.into(),
-            generation: backup["generation"].as_u64(),
-            log,
-            shards: backup["shards"].as_array()?.iter().map(Shard::parse).collect::<Option<_>>()?,
-        })
-    }
-}
-
-impl Shard {
-    fn to_json(&self) -> Value {
-        let Shard { file, bytes, sha256, time, slots, keys, database, position, origin, .. } = self;
-        let origin = origin.as_ref().map(|Origin { replid, offset, memory, foreign_keys }| {
-            json!({
-                "replid": replid, "offset": offset, "memory": memory, "foreign_keys": foreign_keys,
-            })
-        });
-        json!({
-            "file": file, "bytes": bytes, "sha256": sha256, "time": time,
-            "slots": slots.runs(), "keys": keys, "database": database,
-            "position": [position.segment, position.index], "origin": origin,
-            "recipients": self.recipients,
-        })
-    }
-
-    fn parse(shard: &Value) -> Option<Self> {
-        let (segment, index) = (shard["position"][0].as_u64()?, shard["position"][1].as_u64()?);
-        let origin = match &shard["origin"] {
-            Value::Null => None,
-            origin => Some(Origin {
-                replid: origin["replid"].as_str()?.into(),
-                offset: origin["offset"].as_u64()?,
-                memory: origin["memory"].as_u64()?,
-                foreign_keys: origin["foreign_keys"].as_u64()?,
-            }),
-        };
-        Some(Shard {
-            origin,
-            position: Position { segment, index },
-            file: shard["file"].as_str()?.into(),
-            bytes: shard["bytes"].as_u64()?,
-            sha256: shard["sha256"].as_str()?.into(),
-            recipients: parse_recipients(shard)?,
-            time: shard["time"].as_u64()?,
-            slots: parse_slots(&shard["slots"])?,
-            keys: shard["keys"].as_u64()?,
-            database: shard["database"].as_u64()?.try_into().ok()?,
-        })
     }
 }
 

@@ -5,24 +5,27 @@
 
 use super::command::{self, Malformed};
 use super::encryption::Keys;
-use super::manifest::{FORMAT, Invalid, format_for, parse_recipients, parse_slots};
+use super::manifest::{Invalid, MISSING_FIELD, check_format, format_for};
+use client::json;
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use object_storage::SpillBuffer;
 use planner::Slots;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 use std::io::{self, Read, Write};
 
 /// The pseudo-command that gives the time, database and slots of the following commands.
 const CONTEXT: &str = "@";
 
 /// The place of a command in the log.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+#[serde(from = "[u64; 2]", into = "[u64; 2]")]
 pub(super) struct Position {
     pub(super) segment: u64,
     pub(super) index: u64,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+/// The first line of a segment. Earlier releases do not write the fields that have a default.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Header {
     /// Random, and the same in all segments of a location.
     pub(super) log: u32,
@@ -33,24 +36,30 @@ pub(super) struct Header {
     /// only once another segment's `end` covers it.
     pub(super) end: u64,
     /// The latest time of any command up to this segment.
+    #[serde(default)]
     pub(super) latest: u64,
     /// For how many milliseconds the log has been written, by a clock that cannot be set.
+    #[serde(default)]
     pub(super) uptime: u64,
     /// The sum of [`memory::in_use`](super::memory::in_use) over all primaries.
+    #[serde(default)]
     pub(super) memory: u64,
     /// How many keys the primaries had at the cursors, if each has been polled exactly there.
     pub(super) keys: Option<u64>,
     /// The public keys to which the commands are encrypted, if they are.
+    #[serde(default)]
     pub(super) recipients: Vec<String>,
     /// The time and name of each command that has emptied or replaced a database. Earlier releases,
     /// whose commands are never encrypted, do not write them.
+    #[serde(default)]
     pub(super) events: Vec<(u64, String)>,
     pub(super) cursors: Vec<Cursor>,
     pub(super) transfers: Vec<Transfer>,
 }
 
 /// How far a shard's replication stream has been read.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(from = "StoredCursor", into = "StoredCursor")]
 pub(super) struct Cursor {
     pub(super) replid: String,
     pub(super) offset: u64,
@@ -64,67 +73,57 @@ pub(super) struct Cursor {
 }
 
 /// Slots that one shard has given away in an atomic migration, and no other has taken yet.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Transfer {
     pub(super) job: String,
     pub(super) slots: Slots,
     pub(super) time: u64,
 }
 
-impl Header {
-    fn to_json(&self) -> Value {
-        let cursor = |Cursor { replid, offset, idle_bytes, database, slots }: &Cursor| {
-            json!({
-                "replid": replid, "offset": offset, "idle": idle_bytes, "slots": slots.runs(),
-                "database": database.unwrap_or(0), "selected": database.is_some(),
-            })
-        };
-        let transfer = |Transfer { job, slots, time }: &Transfer| {
-            let slots = slots.runs();
-            json!({ "job": job, "slots": slots, "time": time })
-        };
-        json!({
-            "format": format_for(&self.recipients), "log": self.log, "number": self.number,
-            "generation": self.generation, "end": self.end, "latest": self.latest,
-            "uptime": self.uptime, "memory": self.memory, "keys": self.keys,
-            "recipients": self.recipients, "events": self.events,
-            "cursors": self.cursors.iter().map(cursor).collect::<Value>(),
-            "transfers": self.transfers.iter().map(transfer).collect::<Value>(),
-        })
-    }
+#[derive(Serialize)]
+struct VersionedHeader<'h> {
+    format: u64,
+    #[serde(flatten)]
+    header: &'h Header,
+}
 
-    fn parse(json: &Value) -> Option<Self> {
-        let small = |value: &Value| u32::try_from(value.as_u64()?).ok();
-        let cursor = |cursor: &Value| {
-            let database = small(&cursor["database"])?;
-            Some(Cursor {
-                replid: cursor["replid"].as_str()?.into(),
-                offset: cursor["offset"].as_u64()?,
-                idle_bytes: cursor["idle"].as_u64().unwrap_or(0),
-                database: (cursor["selected"] != false).then_some(database),
-                slots: parse_slots(&cursor["slots"])?,
-            })
-        };
-        let transfer = |transfer: &Value| {
-            let (job, slots) = (transfer["job"].as_str()?.into(), parse_slots(&transfer["slots"])?);
-            Some(Transfer { job, slots, time: transfer["time"].as_u64()? })
-        };
-        // Earlier releases do not write these.
-        let optional = |name: &str| json[name].as_u64().unwrap_or(0);
-        Some(Header {
-            log: small(&json["log"])?,
-            number: json["number"].as_u64()?,
-            generation: json["generation"].as_u64()?,
-            end: json["end"].as_u64()?,
-            latest: optional("latest"),
-            uptime: optional("uptime"),
-            memory: optional("memory"),
-            keys: json["keys"].as_u64(),
-            recipients: parse_recipients(json)?,
-            events: serde_json::from_value(json["events"].clone()).unwrap_or_default(),
-            cursors: json["cursors"].as_array()?.iter().map(cursor).collect::<Option<_>>()?,
-            transfers: json["transfers"].as_array()?.iter().map(transfer).collect::<Option<_>>()?,
-        })
+/// A [`Cursor`] in a file, where earlier releases require a number as the database.
+#[derive(Serialize, Deserialize)]
+struct StoredCursor {
+    replid: String,
+    offset: u64,
+    #[serde(default)]
+    idle: u64,
+    slots: Slots,
+    database: u32,
+    /// `None` if an earlier release wrote the segment. Its `database` is always valid.
+    selected: Option<bool>,
+}
+
+impl From<Cursor> for StoredCursor {
+    fn from(Cursor { replid, offset, idle_bytes, database, slots }: Cursor) -> Self {
+        let (database, selected) = (database.unwrap_or(0), Some(database.is_some()));
+        StoredCursor { replid, offset, idle: idle_bytes, slots, database, selected }
+    }
+}
+
+impl From<StoredCursor> for Cursor {
+    fn from(stored: StoredCursor) -> Self {
+        let StoredCursor { replid, offset, idle, slots, database, selected } = stored;
+        let database = selected.unwrap_or(true).then_some(database);
+        Cursor { replid, offset, idle_bytes: idle, database, slots }
+    }
+}
+
+impl From<Position> for [u64; 2] {
+    fn from(Position { segment, index }: Position) -> Self {
+        [segment, index]
+    }
+}
+
+impl From<[u64; 2]> for Position {
+    fn from([segment, index]: [u64; 2]) -> Self {
+        Position { segment, index }
     }
 }
 
@@ -141,7 +140,7 @@ impl Body {
     pub(super) fn push(&mut self, time: u64, database: u32, slots: Option<&Slots>, raw: &[u8]) {
         if self.context.replace((time, database)) != Some((time, database)) || slots.is_some() {
             let mut words = vec![CONTEXT.into(), time.to_string(), database.to_string()];
-            words.extend(slots.map(|slots| json!(slots.runs()).to_string()));
+            words.extend(slots.map(json::compact));
             command::put(&words, &mut self.bytes);
         }
         self.bytes.extend_from_slice(raw);
@@ -153,7 +152,8 @@ impl Body {
         let is_encrypted = !header.recipients.is_empty();
         let level = if is_encrypted { Compression::none() } else { Compression::fast() };
         let mut file = GzEncoder::new(SpillBuffer::default(), level);
-        file.write_all(format!("{}\n", header.to_json()).as_bytes())?;
+        let header = VersionedHeader { format: format_for(&header.recipients), header };
+        file.write_all((json::compact(&header) + "\n").as_bytes())?;
         if is_encrypted {
             let mut commands = GzEncoder::new(keys.encrypt(&mut file)?, Compression::fast());
             commands.write_all(&self.bytes)?;
@@ -203,11 +203,8 @@ impl StoredSegment {
         let damaged = |why| io::Error::from(Invalid::Damaged(why));
         let bytes = decompress(file)?;
         let end = bytes.iter().position(|byte| *byte == b'\n').ok_or(damaged("no header"))?;
-        let json: Value = serde_json::from_slice(&bytes[..end]).map_err(|_| damaged("not JSON"))?;
-        if let Some(format) = json["format"].as_u64().filter(|format| *format > FORMAT) {
-            return Err(Invalid::Newer(format).into());
-        }
-        match Header::parse(&json).ok_or(damaged("a field is missing"))? {
+        check_format(&bytes[..end])?;
+        match serde_json::from_slice::<Header>(&bytes[..end]).map_err(|_| MISSING_FIELD)? {
             header if header.number != number => Err(damaged("it has another number")),
             header => Ok(StoredSegment(Segment { header, bytes, body_start: end + 1 })),
         }
@@ -251,10 +248,33 @@ impl Segment {
             (time, database) =
                 command::number(&words, 1).zip(command::number(&words, 2)).ok_or(Malformed)?;
             if let Some(text) = words.get(3) {
-                let json = serde_json::from_slice(text).map_err(|_| Malformed)?;
-                slots = parse_slots(&json).ok_or(Malformed)?;
+                slots = serde_json::from_slice(text).map_err(|_| Malformed)?;
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_of_the_first_format_gets_defaults_and_is_written_with_all_fields() {
+        let first = r#"{"format":1,"log":2,"number":3,"generation":1,"end":4,
+            "cursors":[{"replid":"a","offset":5,"database":6,"slots":[[0,7]]}],
+            "transfers":[{"job":"b","slots":[[8,8]],"time":9}]}"#;
+        let current = concat!(
+            r#"{"format":1,"log":2,"number":3,"generation":1,"end":4,"latest":0,"uptime":0,"#,
+            r#""memory":0,"keys":null,"recipients":[],"events":[],"cursors":[{"replid":"a","#,
+            r#""offset":5,"idle":0,"slots":[[0,7]],"database":6,"selected":true}],"#,
+            r#""transfers":[{"job":"b","slots":[[8,8]],"time":9}]}"#,
+        );
+        let parse = |text: &str| serde_json::from_str::<Header>(text).ok();
+        let header = &parse(first).unwrap();
+        assert_eq!(json::compact(&VersionedHeader { format: 1, header }), current);
+        let unselected = parse(&current.replace("true", "false")).unwrap();
+        assert_eq!(unselected.cursors[0].database, None);
+        assert_eq!(parse(&current.replace("[0,7]", "[7,0]")), None);
     }
 }

@@ -15,6 +15,7 @@ mod connector;
 mod error;
 mod identity;
 pub mod info;
+pub mod json;
 mod options;
 pub mod password;
 pub mod reply;

@@ -1,13 +1,22 @@
 //! A set of hash slots, stored as ranges.
 
+use serde::{Deserialize, Deserializer, Serialize, de};
 use std::fmt;
 use wire::slot::SLOTS;
 
-/// A set of hash slots.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+/// A set of hash slots. In JSON it is a list of `[first, last]`.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+#[serde(transparent)]
 pub struct Slots {
     /// Inclusive ranges, sorted and never adjacent.
     runs: Vec<(u16, u16)>,
+}
+
+impl<'de> Deserialize<'de> for Slots {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let runs = Vec::deserialize(deserializer)?;
+        Slots::from_runs(runs).ok_or_else(|| de::Error::custom("invalid ranges of slots"))
+    }
 }
 
 impl Slots {

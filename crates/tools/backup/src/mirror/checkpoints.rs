@@ -7,8 +7,9 @@
 use crate::replay::MIRROR_PREFIX;
 use crate::segment::{Header, Position};
 use crate::{Error, Result, command};
+use client::json;
 use object_storage::SpillBuffer;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use transfer::discard::{Proof, Version};
 use transfer::target::Target;
@@ -64,12 +65,14 @@ pub(super) fn status_key() -> String {
 }
 
 /// How far the target has come.
+#[derive(Serialize, Deserialize)]
 pub(super) struct Status {
     /// The source's time, in Unix milliseconds.
     pub(super) time: u64,
     /// The offset of each of the source's shards, by replication ID.
     offsets: BTreeMap<String, u64>,
     /// `promote` has found the copy complete, and may have deleted checkpoints since.
+    #[serde(rename = "promoted", default)]
     pub(super) is_promoted: bool,
 }
 
@@ -86,23 +89,12 @@ impl Status {
     /// `None` if the key is missing or is not a status. Neither counts as a complete copy.
     pub(super) fn read(target: &mut Target) -> Result<Option<Self>> {
         let value = target.get(&[status_key()]).map_err(Error::Server)?.pop().flatten();
-        Ok(value.as_deref().and_then(Status::parse))
-    }
-
-    fn parse(bytes: &[u8]) -> Option<Self> {
-        let json: Value = serde_json::from_slice(bytes).ok()?;
-        Some(Status {
-            time: json["time"].as_u64()?,
-            offsets: serde_json::from_value(json["offsets"].clone()).ok()?,
-            is_promoted: json["promoted"] == true,
-        })
+        Ok(value.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
     }
 
     pub(super) fn write(&self, target: &mut Target) -> Result<()> {
-        let json =
-            json!({ "time": self.time, "offsets": self.offsets, "promoted": self.is_promoted });
         let (key, mut request) = (status_key(), SpillBuffer::default());
-        command::put(&["SET", &key, &json.to_string()], &mut request);
+        command::put(&["SET", &key, &json::compact(self)], &mut request);
         target.write(0, key.as_bytes(), &request, 1).map_err(Error::Server)?;
         target.flush().map_err(Error::Server)
     }

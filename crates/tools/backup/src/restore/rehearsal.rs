@@ -20,8 +20,9 @@ use crate::primaries::{Primaries, Seed};
 use crate::replay::Replay;
 use crate::timeline::{Choice, Continuation};
 use crate::{Error, Location, Result, list, settings};
-use comparison::{Check, compare};
-use serde_json::{Value, json};
+use client::json;
+use comparison::{Check, CheckJson, compare};
+use serde::Serialize;
 use std::time::{Duration, Instant};
 use survey::units;
 use transfer::discard::Proof;
@@ -56,6 +57,22 @@ struct Report {
     skipped: Vec<&'static str>,
 }
 
+#[derive(Serialize)]
+struct ReportJson<'r> {
+    ok: bool,
+    time: u64,
+    seconds: f64,
+    checks: Vec<CheckJson<'r>>,
+    skipped: &'r [&'static str],
+}
+
+/// Takes the place of the report if the rehearsal has ended before its checks.
+#[derive(Serialize)]
+struct FailureJson {
+    ok: bool,
+    error: String,
+}
+
 /// Returns whether all checks have passed.
 pub(crate) fn run(options: &Options) -> Result<bool> {
     let mut archive = Archive::open(&options.location.location, false, Keys::default())?;
@@ -69,10 +86,10 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         report.as_ref().ok().filter(|report| report.is_ok()).map(|report| report.duration);
     let recorded = record.map_or(Ok(()), |record| record.end(&archive, duration));
     match &report {
-        Ok(report) if options.json => println!("{:#}", report.to_json()),
+        Ok(report) if options.json => println!("{}", json::pretty(&report.to_json())),
         Ok(report) => report.print(),
         Err(error) if options.json => {
-            println!("{:#}", json!({ "ok": false, "error": error.to_string() }))
+            println!("{}", json::pretty(&FailureJson { ok: false, error: error.to_string() }))
         }
         Err(_) => {}
     }
@@ -199,12 +216,13 @@ impl Report {
         self.skipped.iter().for_each(|check| println!("Not checked: {check}."));
     }
 
-    fn to_json(&self) -> Value {
-        let checks: Value = self.checks.iter().map(Check::to_json).collect();
-        let seconds = self.duration.as_secs_f64();
-        json!({
-            "ok": self.is_ok(), "time": self.time, "seconds": seconds, "checks": checks,
-            "skipped": self.skipped,
-        })
+    fn to_json(&self) -> ReportJson<'_> {
+        ReportJson {
+            ok: self.is_ok(),
+            time: self.time,
+            seconds: self.duration.as_secs_f64(),
+            checks: self.checks.iter().map(Check::to_json).collect(),
+            skipped: &self.skipped,
+        }
     }
 }

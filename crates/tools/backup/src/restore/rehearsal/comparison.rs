@@ -6,7 +6,7 @@ use crate::progress::Progress;
 use crate::restore::Restore;
 use crate::snapshot::{self, Record, Value};
 use crate::{Error, Result};
-use serde_json::json;
+use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use std::sync::{Mutex, PoisonError};
 use store::digest::Digest;
@@ -31,6 +31,16 @@ pub(super) struct Check {
     pub(super) digests: Option<[u128; 2]>,
     /// The first key that differs, or the error that has prevented the comparison.
     pub(super) failure: Option<String>,
+}
+
+#[derive(Serialize)]
+pub(super) struct CheckJson<'c> {
+    name: &'c str,
+    ok: bool,
+    keys: u64,
+    source_keys: u64,
+    digest: Option<String>,
+    source_digest: Option<String>,
 }
 
 struct Comparison<'c> {
@@ -163,11 +173,14 @@ impl Check {
         [self.name.clone(), self.keys.to_string(), self.digest(0).unwrap_or("-".into()), result]
     }
 
-    pub(super) fn to_json(&self) -> serde_json::Value {
-        json!({
-            "name": self.name, "ok": self.is_ok(),
-            "keys": self.keys, "source_keys": self.expected_keys,
-            "digest": self.digest(0), "source_digest": self.digest(1),
-        })
+    pub(super) fn to_json(&self) -> CheckJson<'_> {
+        CheckJson {
+            name: &self.name,
+            ok: self.is_ok(),
+            keys: self.keys,
+            source_keys: self.expected_keys,
+            digest: self.digest(0),
+            source_digest: self.digest(1),
+        }
     }
 }

@@ -3,12 +3,13 @@
 use crate::archive::Archive;
 use crate::metrics::Metric;
 use crate::{Result, clock};
-use serde_json::{Value, json};
+use client::json;
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 const FILE: &str = "checks/rehearsal.json";
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Record {
     /// When the last rehearsal passed, or else when the first one began, in Unix milliseconds. So a
     /// rehearsal that is always killed is noticed too.
@@ -26,23 +27,17 @@ impl Record {
 
     /// `None` if there is none. A damaged one counts as a failure, so that the alert fires.
     pub(crate) fn read(archive: &Archive) -> Result<Option<Self>> {
-        let parse = |json: Value| {
-            let (passed, failures) = json["passed"].as_u64().zip(json["failures"].as_u64())?;
-            Some(Record { passed, seconds: json["seconds"].as_f64()?, failures })
-        };
         match archive.read_small(FILE) {
             Err(error) if error.is_lost_file() => Ok(None),
             bytes => {
-                let record = serde_json::from_slice(&bytes?).ok().and_then(parse);
+                let record = serde_json::from_slice(&bytes?);
                 Ok(Some(record.unwrap_or(Record { failures: 1, ..Record::first() })))
             }
         }
     }
 
     fn write(self, archive: &Archive) -> Result<Self> {
-        let Record { passed, seconds, failures } = self;
-        let json = json!({ "passed": passed, "seconds": seconds, "failures": failures });
-        archive.put(FILE, format!("{json}\n")).map(|()| self)
+        archive.put(FILE, json::compact(&self) + "\n").map(|()| self)
     }
 
     pub(super) fn begin(archive: &Archive) -> Result<Self> {
