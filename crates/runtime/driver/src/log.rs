@@ -2,6 +2,7 @@
 
 use crate::sys::{LocalTime, local_time};
 use machine::{Level, LineFormat, LogFormat, TimestampFormat};
+use serde::Serialize;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -108,12 +109,20 @@ fn render((letter, format): (char, LogFormat), millis: i64, level: Level, text: 
             format!("pid={pid} role={role} timestamp=\"{time}\" level={level} message=\"{text}\"\n")
         }
         LineFormat::Json => {
-            let object = serde_json::json!(
-                { "pid": pid, "role": role, "timestamp": time, "level": level, "message": text }
-            );
-            format!("{object}\n")
+            let line = JsonLine { pid, role, timestamp: &time, level, message: text };
+            serde_json::to_string(&line).expect("strings and a number") + "\n"
         }
     }
+}
+
+/// A line in Valkey's JSON format.
+#[derive(Serialize)]
+struct JsonLine<'l> {
+    pid: u32,
+    role: &'l str,
+    timestamp: &'l str,
+    level: &'l str,
+    message: &'l str,
 }
 
 /// Formats the Unix time `millis`, whose local time is `local`.

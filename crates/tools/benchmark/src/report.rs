@@ -4,7 +4,7 @@ use super::hosts::Host;
 use super::load::Outcome;
 use super::options::{Load, Style};
 use hdrhistogram::Histogram;
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::time::Duration;
 
 /// One test's result.
@@ -171,23 +171,46 @@ fn distribution(result: &TestResult) {
     }
 }
 
-fn to_json(rows: &[TestResult]) -> Value {
+#[derive(Serialize)]
+struct ReportJson<'r> {
+    tests: Vec<TestJson<'r>>,
+}
+
+#[derive(Serialize)]
+struct TestJson<'r> {
+    test: &'r str,
+    requests: u64,
+    seconds: f64,
+    rps: f64,
+    repeated: u64,
+    latency_ms: LatencyJson,
+}
+
+#[derive(Serialize)]
+struct LatencyJson {
+    avg: f64,
+    min: f64,
+    p50: f64,
+    p95: f64,
+    p99: f64,
+    max: f64,
+}
+
+fn to_json(rows: &[TestResult]) -> String {
     let rounded = |value: f64, digits: i32| {
         let scale = 10f64.powi(digits);
         (value * scale).round() / scale
     };
-    let one = |result: &TestResult| {
+    let tests = rows.iter().map(|result| {
         let [avg, min, p50, p95, p99, max] = result.latencies().map(|ms| rounded(ms, 3));
-        json!({
-            "test": result.title,
-            "requests": result.requests,
-            "seconds": rounded(result.outcome.took.as_secs_f64(), 6),
-            "rps": rounded(result.rate(), 2),
-            "repeated": result.outcome.repeated,
-            "latency_ms": {
-                "avg": avg, "min": min, "p50": p50, "p95": p95, "p99": p99, "max": max
-            },
-        })
-    };
-    json!({ "tests": rows.iter().map(one).collect::<Value>() })
+        TestJson {
+            test: &result.title,
+            requests: result.requests,
+            seconds: rounded(result.outcome.took.as_secs_f64(), 6),
+            rps: rounded(result.rate(), 2),
+            repeated: result.outcome.repeated,
+            latency_ms: LatencyJson { avg, min, p50, p95, p99, max },
+        }
+    });
+    client::json::compact(&ReportJson { tests: tests.collect() })
 }

@@ -30,12 +30,13 @@ mod slot_job;
 mod slot_mover;
 
 use arguments::{CommandLine, Options};
-use client::{Connector, Endpoint, Pinned};
+use client::{Connector, Endpoint, Pinned, json};
 use console::Console;
 use error::Result;
 use executor::Executor;
 use planner::Address;
 use planner::create::Plan;
+use serde::Serialize;
 use session::Session;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -44,6 +45,8 @@ use transfer::discard::Proof;
 pub use error::Error;
 pub(crate) use executor::interruption;
 pub use operation::{Observer, Operation};
+pub(crate) use rebalance::TransferJson;
+pub(crate) use reshard::MoveJson;
 
 /// How long nodes may take to agree after a change.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -247,11 +250,11 @@ impl Context<'_> {
     }
 
     /// Prints the result as JSON, if `--cluster-json` was given.
-    fn result(&self, json: impl FnOnce() -> serde_json::Value) {
+    fn result<T: Serialize>(&self, result: impl FnOnce() -> T) {
         if let Some(observer) = &self.console.observer {
-            observer.result(json());
+            observer.result(json::value(&result()));
         } else if self.options.output.json {
-            println!("{}", json());
+            println!("{}", json::compact(&result()));
         }
     }
 

@@ -18,7 +18,8 @@ pub use history::{Failover, failovers};
 pub use loss::Loss;
 pub(crate) use output::keys_json;
 pub use output::{
-    failover_json, lossless_json, lossless_table, node_json, risk_json, risk_lines, shards_json,
+    FailoverJson, LosslessJson, NodeJson, RiskJson, failover_json, lossless_json, lossless_table,
+    node_json, risk_json, risk_lines, shards_json,
 };
 
 use std::error::Error;
@@ -57,7 +58,7 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn Error>> {
         options.keys.map(|seconds| Duration::from_secs(seconds.unwrap_or(keys::SCAN_SECONDS)));
     let keys = limit.map(|limit| keys::Rankings::measure(&deployment, &access, limit));
     if options.json {
-        println!("{:#}", output::json(&deployment, &risks, &failovers, keys.as_ref()));
+        println!("{}", output::json(&deployment, &risks, &failovers, keys.as_ref()));
     } else {
         print!("{}", output::text(&deployment, &risks, &failovers, keys.as_ref()));
     }

@@ -53,7 +53,7 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn Error>> {
     let connector = options.connection.connector(TIMEOUT)?;
     let report = inspect::deployment(&connector, &seed, options.sample);
     if options.json {
-        println!("{:#}", output::json(&report))
+        println!("{}", output::json(&report))
     } else {
         print!("{}", output::text(&report))
     }

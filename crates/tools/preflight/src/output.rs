@@ -1,17 +1,39 @@
 //! Formats a report as text or JSON.
 
-use crate::report::{Check, Finding, Occurrences, Report, Severity, Verdict};
+use crate::report::{Check, Finding, Node, Occurrences, Report, Severity, Verdict};
 use client::table::{self, align, plural};
-use serde_json::{Value, json};
+use serde::Serialize;
 use wire::words;
 
-/// Each severity with its heading and its JSON key.
-const SECTIONS: [(Severity, &str, &str); 4] = [
-    (Severity::Blocker, "Blockers", "blockers"),
-    (Severity::NotChecked, "Not checked", "not_checked"),
-    (Severity::Warning, "Warnings", "warnings"),
-    (Severity::Note, "Notes", "notes"),
+/// Each severity with its heading.
+const SECTIONS: [(Severity, &str); 4] = [
+    (Severity::Blocker, "Blockers"),
+    (Severity::NotChecked, "Not checked"),
+    (Severity::Warning, "Warnings"),
+    (Severity::Note, "Notes"),
 ];
+
+#[derive(Serialize)]
+struct ReportJson<'r> {
+    verdict: Verdict,
+    sampled: bool,
+    nodes: &'r [Node],
+    blockers: Vec<FindingJson<'r>>,
+    not_checked: Vec<FindingJson<'r>>,
+    warnings: Vec<FindingJson<'r>>,
+    notes: Vec<FindingJson<'r>>,
+}
+
+#[derive(Serialize)]
+struct FindingJson<'r> {
+    check: &'r str,
+    subject: &'r str,
+    message: &'r str,
+    count: Option<u64>,
+    examples: &'r [String],
+    nodes: &'r [String],
+    next_step: &'r str,
+}
 
 /// A key or a value in quotes, escaped as by redis-cli, and truncated if it is long.
 pub(crate) fn quoted(bytes: &[u8]) -> String {
@@ -21,39 +43,29 @@ pub(crate) fn quoted(bytes: &[u8]) -> String {
     String::from_utf8_lossy(&out).into_owned() + if bytes.len() > MAX_BYTES { "..." } else { "" }
 }
 
-pub(crate) fn json(report: &Report) -> Value {
-    let nodes = report.nodes.iter().map(|node| {
-        json!({
-            "address": node.address,
-            "product": node.product,
-            "version": node.version,
-            "role": node.role,
-            "keys": node.keys,
-            "keys_scanned": node.keys_scanned,
-        })
-    });
-    let verdict = match report.verdict() {
-        Verdict::Ready => "ready",
-        Verdict::Blocked => "blocked",
-        Verdict::Incomplete => "incomplete",
-    };
-    let mut out =
-        json!({"verdict": verdict, "sampled": report.sampled, "nodes": Value::from_iter(nodes)});
-    for (severity, _, key) in SECTIONS {
-        out[key] =
-            Value::from_iter(report.of(severity).into_iter().map(|(finding, occurrences)| {
-                json!({
-                    "check": finding.check.name(),
-                    "subject": finding.subject,
-                    "message": finding.message,
-                    "count": (occurrences.count > 0).then_some(occurrences.count),
-                    "examples": occurrences.examples,
-                    "nodes": occurrences.nodes,
-                    "next_step": finding.next_step,
-                })
-            }));
+pub(crate) fn json(report: &Report) -> String {
+    let findings = |severity| report.of(severity).into_iter().map(finding_json).collect();
+    client::json::pretty(&ReportJson {
+        verdict: report.verdict(),
+        sampled: report.sampled,
+        nodes: &report.nodes,
+        blockers: findings(Severity::Blocker),
+        not_checked: findings(Severity::NotChecked),
+        warnings: findings(Severity::Warning),
+        notes: findings(Severity::Note),
+    })
+}
+
+fn finding_json<'r>((finding, occurrences): (&'r Finding, &'r Occurrences)) -> FindingJson<'r> {
+    FindingJson {
+        check: finding.check.name(),
+        subject: &finding.subject,
+        message: &finding.message,
+        count: (occurrences.count > 0).then_some(occurrences.count),
+        examples: &occurrences.examples,
+        nodes: &occurrences.nodes,
+        next_step: finding.next_step,
     }
-    out
 }
 
 pub(crate) fn text(report: &Report) -> String {
@@ -63,7 +75,7 @@ pub(crate) fn text(report: &Report) -> String {
         [node.address.clone(), product, node.role.to_string(), scanned]
     });
     let mut sections = vec![("Nodes", align(&nodes.collect::<Vec<_>>()))];
-    sections.extend(SECTIONS.map(|(severity, title, _)| (title, section(&report.of(severity)))));
+    sections.extend(SECTIONS.map(|(severity, title)| (title, section(&report.of(severity)))));
     table::sections(&sections) + &verdict(report) + "\n"
 }
 

@@ -1,6 +1,7 @@
 //! The result of an inspection: the nodes, and the findings merged across them.
 
 use client::{Code, Error};
+use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// How many example keys a finding lists.
@@ -95,6 +96,7 @@ pub(crate) struct Occurrences {
 }
 
 /// A node that answered.
+#[derive(Serialize)]
 pub(crate) struct Node {
     pub(crate) address: String,
     pub(crate) product: &'static str,
@@ -105,7 +107,8 @@ pub(crate) struct Node {
 }
 
 /// The overall result.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum Verdict {
     Ready,
     Blocked,

@@ -7,11 +7,20 @@ use crate::cluster::error::{Error, Result};
 use client::reply::info_field;
 use client::{Code, Connection};
 use planner::{Address, Topology};
-use serde_json::json;
+use serde::Serialize;
 use store::rdb::payload;
 use transfer::discard::Proof;
 use wire::slot::slot;
 use wire::value::Value;
+
+/// The output of `--cluster-json`.
+#[derive(Serialize)]
+struct ImportJson {
+    imported: usize,
+    /// Only with `--cluster-skip-existing`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skipped: Option<usize>,
+}
 
 /// Copies the function libraries, and moves or copies all keys of database 0.
 pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
@@ -56,10 +65,9 @@ pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
     let Import { moved, skipped, .. } = import;
     if desk.options.transfer.skip_existing {
         desk.console.line(format!("*** Imported {moved} keys, and skipped {skipped} that exist"));
-        desk.result(|| json!({ "imported": moved, "skipped": skipped }));
-    } else {
-        desk.result(|| json!({ "imported": moved }));
     }
+    let skipped = desk.options.transfer.skip_existing.then_some(skipped);
+    desk.result(|| ImportJson { imported: moved, skipped });
     Ok(true)
 }
 

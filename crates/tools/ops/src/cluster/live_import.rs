@@ -17,7 +17,7 @@ use super::{Context, inspect};
 use crate::cluster::Error;
 use plan::Plan;
 use planner::Address;
-use serde_json::json;
+use serde::Serialize;
 use source::{Source, Tally};
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
@@ -34,6 +34,14 @@ const MAX_FINAL_ROUND: Duration = Duration::from_secs(5);
 const MAX_STALLED_ROUNDS: usize = 3;
 /// How often progress is drawn.
 const FRAME: Duration = Duration::from_millis(100);
+
+/// The output of `--cluster-json`.
+#[derive(Serialize)]
+struct ImportJson {
+    imported: u64,
+    left: u64,
+    held_ms: u64,
+}
 
 /// Imports a pool into the cluster that `seed` belongs to.
 pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool, Error> {
@@ -74,7 +82,7 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool, Error> {
     cx.console.line(format!("[OK] The cluster serves pool {pool}. Clients waited {waited} ms."));
     cx.console
         .line("*** Now take 'servers' out of the pool in each proxy's file, and send SIGHUP.");
-    cx.result(|| json!({ "imported": keys, "left": strays, "held_ms": waited }));
+    cx.result(|| ImportJson { imported: keys, left: strays, held_ms: waited });
     Ok(true)
 }
 

@@ -4,12 +4,27 @@ use super::arguments::{Only, WRONG_COUNT, address};
 use super::{Context, inspect};
 use crate::cluster::error::{Error, Result};
 use client::reply::write_raw;
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::time::Duration;
 use wire::number::leading;
 
 /// A command may take long; that is for the operator to judge.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// An element of the output of `call --cluster-json`.
+#[derive(Serialize)]
+struct ReplyJson {
+    node: String,
+    /// `None` in a dry run.
+    reply: Option<String>,
+}
+
+/// The output of `set-timeout --cluster-json`.
+#[derive(Serialize)]
+struct TimeoutJson {
+    set: usize,
+    failed: usize,
+}
 
 /// Sends a command to all nodes, to all primaries or to all replicas.
 pub(super) fn call(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
@@ -33,7 +48,7 @@ pub(super) fn call(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
         }
         if cx.options.output.dry_run {
             cx.console.line(format!("    {node}: {}", command.join(" ")));
-            replies.push(json!({ "node": node.to_string(), "reply": null }));
+            replies.push(ReplyJson { node: node.to_string(), reply: None });
             continue;
         }
         let mut reply = Vec::new();
@@ -42,9 +57,10 @@ pub(super) fn call(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
             Err(_) => reply.extend_from_slice(b"Failed!"),
         }
         cx.console.bytes(&[node.to_string().as_bytes(), b": ", &reply, b"\n"].concat());
-        replies.push(json!({ "node": node.to_string(), "reply": String::from_utf8_lossy(&reply) }));
+        let reply = Some(String::from_utf8_lossy(&reply).into_owned());
+        replies.push(ReplyJson { node: node.to_string(), reply });
     }
-    cx.result(|| Value::Array(replies));
+    cx.result(|| replies);
     Ok(true)
 }
 
@@ -86,6 +102,6 @@ pub(super) fn set_timeout(cx: &mut Context<'_>, [seed, timeout]: [&str; 2]) -> R
     if !cx.options.output.dry_run {
         cx.console.line(format!(">>> New node timeout set. {done} OK, {failed} ERR."));
     }
-    cx.result(|| json!({ "set": done, "failed": failed }));
+    cx.result(|| TimeoutJson { set: done, failed });
     Ok(true)
 }

@@ -6,8 +6,21 @@ use client::reply::info_field;
 use client::wait_until;
 use planner::primaries::{self, Failover};
 use planner::{Address, Topology};
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::collections::BTreeMap;
+
+/// The output of `--cluster-json`.
+#[derive(Serialize)]
+struct PlanJson<'p> {
+    simulated: bool,
+    failovers: Vec<FailoverJson<'p>>,
+}
+
+#[derive(Serialize)]
+struct FailoverJson<'p> {
+    from: &'p str,
+    to: &'p str,
+}
 
 /// Runs `rebalance --primaries`.
 pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
@@ -34,9 +47,10 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
             cx.settle(seed);
         }
     }
-    let one = |failover: &Failover<'_>| json!({ "from": failover.from.id, "to": failover.to.id });
-    let failovers: Value = failovers.iter().map(one).collect();
-    cx.result(|| json!({ "simulated": simulated, "failovers": failovers }));
+    let failovers = failovers
+        .iter()
+        .map(|failover| FailoverJson { from: &failover.from.id, to: &failover.to.id });
+    cx.result(|| PlanJson { simulated, failovers: failovers.collect() });
     Ok(true)
 }
 

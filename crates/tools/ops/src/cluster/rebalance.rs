@@ -9,7 +9,7 @@ use crate::cluster::error::{Error, Result};
 use planner::rebalance::{self, RebalanceOptions, Transfer};
 use planner::reshard::Move;
 use planner::{Address, Node, Topology, rebalance_by_cost, text};
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 
 /// Runs `rebalance`.
 pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
@@ -109,16 +109,26 @@ fn run_transfer(
     Ok(())
 }
 
-fn plan_json(transfers: &[Transfer<'_>], simulated: bool) -> Value {
-    let one = |transfer: &Transfer<'_>| {
-        json!({
-            "from": transfer.from.id,
-            "to": transfer.to.id,
-            "slots": transfer.slots.len(),
-        })
+/// The output of `--cluster-json`.
+#[derive(Serialize)]
+struct PlanJson {
+    simulated: bool,
+    transfers: Vec<TransferJson>,
+}
+
+/// How many slots move between the nodes with these IDs.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct TransferJson {
+    pub(crate) from: String,
+    pub(crate) to: String,
+    pub(crate) slots: usize,
+}
+
+fn plan_json(transfers: &[Transfer<'_>], simulated: bool) -> PlanJson {
+    let one = |transfer: &Transfer<'_>| TransferJson {
+        from: transfer.from.id.clone(),
+        to: transfer.to.id.clone(),
+        slots: transfer.slots.len(),
     };
-    json!({
-        "simulated": simulated,
-        "transfers": transfers.iter().map(one).collect::<Value>(),
-    })
+    PlanJson { simulated, transfers: transfers.iter().map(one).collect() }
 }

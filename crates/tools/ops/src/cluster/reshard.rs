@@ -6,7 +6,7 @@ use super::slot_mover::Mover;
 use super::{Context, inspect};
 use crate::cluster::error::{Error, Result};
 use planner::{Address, Node, Topology, reshard};
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 use wire::slot::SLOTS;
 
 /// How many times a prompt is repeated after an invalid answer.
@@ -49,7 +49,7 @@ pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
     let moved = move_slots(cx, &mut progress, &moves, target, &nodes);
     cx.settle(seed);
     let keys = moved?;
-    cx.result(|| json!({ "moved_slots": progress.done, "moved_keys": keys, "to": target.id }));
+    cx.result(|| ResultJson { moved_slots: progress.done, moved_keys: keys, to: &target.id });
     Ok(true)
 }
 
@@ -108,12 +108,35 @@ fn show(
     }
 }
 
-fn plan_json(moves: &[reshard::Move<'_>], target: &Node) -> Value {
-    let one = |(slot, from): &reshard::Move<'_>| {
-        let (from, to) = (&from.id, &target.id);
-        json!({ "slot": slot, "from": from, "to": to })
+/// The output of `--cluster-json`.
+#[derive(Serialize)]
+struct ResultJson<'r> {
+    moved_slots: usize,
+    moved_keys: u64,
+    to: &'r str,
+}
+
+/// The output of `--cluster-json` in a dry run.
+#[derive(Serialize)]
+struct PlanJson {
+    moves: Vec<MoveJson>,
+}
+
+/// A slot that moves between the nodes with these IDs.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct MoveJson {
+    pub(crate) slot: u16,
+    from: String,
+    to: String,
+}
+
+fn plan_json(moves: &[reshard::Move<'_>], target: &Node) -> PlanJson {
+    let one = |(slot, from): &reshard::Move<'_>| MoveJson {
+        slot: *slot,
+        from: from.id.clone(),
+        to: target.id.clone(),
     };
-    json!({ "moves": moves.iter().map(one).collect::<Value>() })
+    PlanJson { moves: moves.iter().map(one).collect() }
 }
 
 fn ask_count(cx: &Context<'_>) -> Result<usize> {

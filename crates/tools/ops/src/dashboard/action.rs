@@ -1,16 +1,43 @@
 //! The changes that an operator can request, and their plans.
 
-use crate::cluster::Operation;
+use crate::cluster::{MoveJson, Operation, TransferJson};
 use crate::dashboard::failover::{self, Promotion};
 use crate::dashboard::job::Output;
 use client::table::plural;
 use client::{Address, Endpoint, address};
 use planner::Slots;
-use serde_json::Value;
+use serde::Deserialize;
 use std::sync::Arc;
 use survey::{Access, Deployment, Kind, Node, name};
 
-/// A request of the page.
+/// The body of `/api/plan`.
+#[derive(Deserialize)]
+#[serde(tag = "action", rename_all = "kebab-case")]
+pub(crate) enum PlanRequest {
+    Failover {
+        node: String,
+    },
+    AddNode {
+        node: String,
+        replica_of: Option<String>,
+    },
+    RemoveNode {
+        node: String,
+        #[serde(default)]
+        drain: bool,
+    },
+    MoveSlots {
+        from: String,
+        to: String,
+        count: usize,
+    },
+    Rebalance {
+        #[serde(default)]
+        use_empty: bool,
+    },
+}
+
+/// A request of the page whose fields are valid.
 #[derive(Clone, Debug)]
 pub(crate) enum Action {
     Failover(Address),
@@ -54,34 +81,40 @@ enum Work {
     Failover(Promotion),
 }
 
+/// What the dry runs of the operations report. Each operation has at most one of the fields.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct DryRun {
+    replicates: Option<String>,
+    moves: Vec<MoveJson>,
+    transfers: Vec<TransferJson>,
+}
+
 impl Action {
-    pub(crate) fn read(request: &Value) -> Result<Action, ActionError> {
-        let node = |field| {
-            let text = request[field].as_str().map(str::trim);
-            text.and_then(|text| address::parse(text).ok()).ok_or(ActionError::Field(field))
-        };
-        Ok(match request["action"].as_str() {
-            Some("failover") => Action::Failover(node("node")?),
-            Some("add-node") => {
-                let replica_of = (!request["replica_of"].is_null()).then(|| node("replica_of"));
-                Action::AddNode { node: node("node")?, replica_of: replica_of.transpose()? }
+    pub(crate) fn read(request: PlanRequest) -> Result<Action, ActionError> {
+        let parse =
+            |field, text: &str| address::parse(text.trim()).map_err(|_| ActionError::Field(field));
+        Ok(match request {
+            PlanRequest::Failover { node } => Action::Failover(parse("node", &node)?),
+            PlanRequest::AddNode { node, replica_of } => {
+                let replica_of = replica_of.map(|primary| parse("replica_of", &primary));
+                Action::AddNode { node: parse("node", &node)?, replica_of: replica_of.transpose()? }
             }
             // A node whose address the cluster has lost is listed with port 0.
-            Some("remove-node") => {
-                let node = match request["node"].as_str().and_then(|text| text.strip_suffix(":0")) {
+            PlanRequest::RemoveNode { node, drain } => {
+                let node = match node.strip_suffix(":0") {
                     Some(label) => (label.into(), 0),
-                    None => node("node")?,
+                    None => parse("node", &node)?,
                 };
-                Action::RemoveNode { node, drain: request["drain"] == true }
+                Action::RemoveNode { node, drain }
             }
-            Some("move-slots") => {
-                let count = request["count"].as_u64().map(|count| count as usize);
-                let count = count.filter(|count| (1..=wire::slot::SLOTS).contains(count));
-                let count = count.ok_or(ActionError::Field("count"))?;
-                Action::MoveSlots { from: node("from")?, to: node("to")?, count }
+            PlanRequest::MoveSlots { from, to, count } => {
+                if !(1..=wire::slot::SLOTS).contains(&count) {
+                    return Err(ActionError::Field("count"));
+                }
+                Action::MoveSlots { from: parse("from", &from)?, to: parse("to", &to)?, count }
             }
-            Some("rebalance") => Action::Rebalance { use_empty: request["use_empty"] == true },
-            _ => return Err(ActionError::Field("action")),
+            PlanRequest::Rebalance { use_empty } => Action::Rebalance { use_empty },
         })
     }
 
@@ -190,16 +223,17 @@ fn describe(
 ) -> Result<Vec<String>, ActionError> {
     const MIGRATION: &str =
         "Keys move with their slots. Clients are redirected and stay connected.";
-    let result = output.take_result();
-    let node = |id: &Value| {
-        let found = deployment.nodes.iter().find(|node| node.id.as_deref() == id.as_str());
+    // An operation that has nothing to do may report no result.
+    let result = Option::<DryRun>::deserialize(output.take_result());
+    let result = result.map_err(std::io::Error::from)?.unwrap_or_default();
+    let node = |id: &str| {
+        let found = deployment.nodes.iter().find(|node| node.id.as_deref() == Some(id));
         found.map_or_else(|| id.to_string(), Node::name)
     };
-    let list = |field| result[field].as_array().into_iter().flatten();
     let mut lines: Vec<String> = match operation {
-        Operation::AddNode { node: new, replica_of } => {
-            let role = match replica_of {
-                Some(_) => format!("a replica of {}", node(&result["replicates"])),
+        Operation::AddNode { node: new, .. } => {
+            let role = match &result.replicates {
+                Some(primary) => format!("a replica of {}", node(primary)),
                 None => {
                     String::from("a primary without slots. Rebalance afterwards to give it some")
                 }
@@ -210,10 +244,8 @@ fn describe(
             return Ok(output.lines().into_iter().chain(last_replica(deployment, id)).collect());
         }
         Operation::MoveSlots { from, to, count } => {
-            let slots =
-                list("moves").filter_map(|entry| u16::try_from(entry["slot"].as_u64()?).ok());
-            let slots: Slots = slots.collect();
-            let (from, to) = (node(&from.as_str().into()), node(&to.as_str().into()));
+            let slots: Slots = result.moves.iter().map(|entry| entry.slot).collect();
+            let (from, to) = (node(from), node(to));
             let moved = plural(slots.len() as u64, "slot");
             if slots.len() < *count {
                 return Err(ActionError::Refused(format!("{from} has only {moved}.")));
@@ -221,15 +253,11 @@ fn describe(
             vec![format!("Move {moved} from {from} to {to}: {}.", slots.plain())]
         }
         Operation::Rebalance { .. } => {
-            let line = |transfer: &Value| {
-                let count = plural(transfer["slots"].as_u64().unwrap_or(0), "slot");
-                format!(
-                    "Move {count} from {} to {}.",
-                    node(&transfer["from"]),
-                    node(&transfer["to"])
-                )
+            let line = |transfer: &TransferJson| {
+                let count = plural(transfer.slots as u64, "slot");
+                format!("Move {count} from {} to {}.", node(&transfer.from), node(&transfer.to))
             };
-            list("transfers").map(line).collect()
+            result.transfers.iter().map(line).collect()
         }
     };
     if lines.is_empty() {

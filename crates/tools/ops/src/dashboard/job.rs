@@ -3,7 +3,8 @@
 use crate::cluster::Observer;
 use crate::dashboard::action::{Action, ActionError};
 use crate::dashboard::lock;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -56,6 +57,25 @@ struct Record {
     has_succeeded: Option<bool>,
 }
 
+/// The reply to `/api/plan`.
+#[derive(Serialize)]
+pub(crate) struct PlanJson {
+    id: u64,
+    title: String,
+    lines: Vec<String>,
+}
+
+/// The `job` of `/api/state`.
+#[derive(Serialize)]
+pub(crate) struct JobJson {
+    id: u64,
+    title: String,
+    state: &'static str,
+    done: usize,
+    total: usize,
+    lines: VecDeque<String>,
+}
+
 impl Jobs {
     pub(crate) fn new(access: Access) -> Self {
         let (proposals, current) = (Mutex::default(), Mutex::default());
@@ -67,13 +87,13 @@ impl Jobs {
         &self,
         action: Action,
         deployment: &Deployment,
-    ) -> Result<Value, ActionError> {
+    ) -> Result<PlanJson, ActionError> {
         if lock(&self.current).as_ref().is_some_and(Job::is_running) {
             return Err(ActionError::Busy);
         }
         let plan = action.plan(deployment, &self.access)?;
         let id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
-        let reply = json!({"id": id, "title": plan.title, "lines": plan.lines});
+        let reply = PlanJson { id, title: plan.title, lines: plan.lines.clone() };
         let mut proposals = lock(&self.proposals);
         proposals.truncate(MAX_PROPOSALS - 1);
         proposals.push_front(Proposal { id, action, lines: plan.lines });
@@ -103,19 +123,19 @@ impl Jobs {
         Ok(())
     }
 
-    pub(crate) fn status(&self) -> Value {
+    pub(crate) fn status(&self) -> Option<JobJson> {
         let current = lock(&self.current);
-        let Some(Job { id, title, output, .. }) = &*current else { return Value::Null };
+        let Job { id, title, output, .. } = current.as_ref()?;
         let Record { lines, done, total, has_succeeded, .. } = &*lock(&output.record);
         let state =
             has_succeeded.map_or("running", |succeeded| if succeeded { "done" } else { "failed" });
-        json!({
-            "id": id,
-            "title": title,
-            "state": state,
-            "done": done,
-            "total": total,
-            "lines": lines,
+        Some(JobJson {
+            id: *id,
+            title: title.clone(),
+            state,
+            done: *done,
+            total: *total,
+            lines: lines.clone(),
         })
     }
 

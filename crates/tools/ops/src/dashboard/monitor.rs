@@ -4,7 +4,6 @@ use crate::dashboard::series::Series;
 use crate::dashboard::timeline::Timeline;
 use crate::dashboard::{lock, state};
 use client::Address;
-use serde_json::Value;
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -19,7 +18,7 @@ const FIRST_WAIT: Duration = Duration::from_secs(3);
 /// The result of one survey.
 pub(crate) struct Survey {
     pub(crate) deployment: Deployment,
-    pub(crate) json: Value,
+    pub(crate) json: state::SurveyJson,
 }
 
 /// The thread ends when this is dropped.

@@ -1,12 +1,13 @@
 //! The HTTP interface of the page.
 
-use crate::dashboard::action::{Action, ActionError};
+use crate::dashboard::action::{Action, ActionError, PlanRequest};
 use crate::dashboard::guard::{Guard, Scope};
 use crate::dashboard::job::Jobs;
 use crate::dashboard::monitor::Monitor;
 use crate::dashboard::{assets, state};
 use crate::doctor::keys::{Rankings, SCAN_SECONDS};
 use crate::doctor::keys_json;
+use client::json;
 use http_server::axum::Router;
 use http_server::axum::body::Bytes;
 use http_server::axum::extract::{Request, State};
@@ -15,7 +16,8 @@ use http_server::axum::http::{Method, StatusCode, Uri};
 use http_server::axum::middleware::{self, Next};
 use http_server::axum::response::{IntoResponse, Response};
 use http_server::axum::routing::{get, post};
-use serde_json::{Value, json};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -38,6 +40,22 @@ pub(crate) struct App {
     pub(crate) actions: bool,
     /// Locked while keys are measured.
     pub(crate) key_access: Mutex<Access>,
+}
+
+/// The body of `/api/run`.
+#[derive(Deserialize)]
+struct RunRequest {
+    /// The ID of the plan.
+    id: u64,
+}
+
+/// The reply to `/api/run`: an empty object.
+#[derive(Serialize)]
+struct StartedJson {}
+
+#[derive(Serialize)]
+struct ErrorJson {
+    error: String,
 }
 
 pub(crate) fn router(app: App) -> Router {
@@ -104,7 +122,7 @@ async fn keys(State(app): State<Arc<App>>) -> Response {
 }
 
 async fn plan(State(app): State<Arc<App>>, body: Bytes) -> Response {
-    act(app, body, |app, request| {
+    act(app, body, |app, request: PlanRequest| {
         let action = Action::read(request)?;
         app.jobs.plan(action, &app.monitor.latest()?.deployment)
     })
@@ -112,21 +130,27 @@ async fn plan(State(app): State<Arc<App>>, body: Bytes) -> Response {
 }
 
 async fn run(State(app): State<Arc<App>>, body: Bytes) -> Response {
-    act(app, body, |app, request| {
-        let id = request["id"].as_u64().ok_or(ActionError::Field("id"))?;
-        app.jobs.run(id, &app.monitor.latest()?.deployment).map(|()| json!({}))
+    act(app, body, |app, RunRequest { id }| {
+        app.jobs.run(id, &app.monitor.latest()?.deployment).map(|()| StartedJson {})
     })
     .await
 }
 
-type Handler = fn(&App, &Value) -> Result<Value, ActionError>;
+type Handler<Body, Reply> = fn(&App, Body) -> Result<Reply, ActionError>;
 
 /// Handlers contact the nodes, so they run off the HTTP thread.
-async fn act(app: Arc<App>, body: Bytes, handler: Handler) -> Response {
-    let Ok(request) = serde_json::from_slice(&body) else {
-        return error(StatusCode::BAD_REQUEST, "The request is not JSON.");
+async fn act<Body, Reply>(app: Arc<App>, body: Bytes, handler: Handler<Body, Reply>) -> Response
+where
+    Body: DeserializeOwned + Send + 'static,
+    Reply: Serialize + Send + 'static,
+{
+    let request = match serde_json::from_slice(&body) {
+        Ok(request) => request,
+        Err(cause) => {
+            return error(StatusCode::BAD_REQUEST, format!("The request is invalid: {cause}."));
+        }
     };
-    match http_server::blocking(move || handler(&app, &request)).await {
+    match http_server::blocking(move || handler(&app, request)).await {
         Ok(result) => reply(StatusCode::OK, &result),
         Err(cause @ ActionError::Field(_)) => error(StatusCode::BAD_REQUEST, cause),
         Err(cause) => error(StatusCode::CONFLICT, cause),
@@ -134,9 +158,9 @@ async fn act(app: Arc<App>, body: Bytes, handler: Handler) -> Response {
 }
 
 fn error(status: StatusCode, cause: impl Display) -> Response {
-    reply(status, &json!({ "error": cause.to_string() }))
+    reply(status, &ErrorJson { error: cause.to_string() })
 }
 
-fn reply(status: StatusCode, body: &Value) -> Response {
-    (status, [(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
+fn reply(status: StatusCode, body: &impl Serialize) -> Response {
+    (status, [(header::CONTENT_TYPE, "application/json")], json::compact(body)).into_response()
 }

@@ -1,6 +1,6 @@
 //! The points of the charts.
 
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::collections::VecDeque;
 use survey::{Deployment, Node, Role};
 
@@ -19,6 +19,17 @@ struct Point {
     lag_bytes: Option<u64>,
     command_us: Option<f64>,
     ping_us: Option<u64>,
+}
+
+/// A column for each field of the points.
+#[derive(Serialize)]
+pub(crate) struct SeriesJson {
+    time: Vec<u64>,
+    ops_per_sec: Vec<Option<u64>>,
+    used_memory: Vec<Option<u64>>,
+    lag_bytes: Vec<Option<u64>>,
+    command_us: Vec<Option<f64>>,
+    ping_us: Vec<Option<u64>>,
 }
 
 impl Series {
@@ -44,28 +55,32 @@ impl Series {
         });
     }
 
-    pub(crate) fn json(&self) -> Value {
-        let column = |value: fn(&Point) -> Value| Value::from_iter(self.0.iter().map(value));
-        json!({
-            "time": column(|point| point.time.into()),
-            "ops_per_sec": column(|point| point.ops_per_sec.into()),
-            "used_memory": column(|point| point.used_memory.into()),
-            "lag_bytes": column(|point| point.lag_bytes.into()),
-            "command_us": column(|point| point.command_us.into()),
-            "ping_us": column(|point| point.ping_us.into()),
-        })
+    pub(crate) fn json(&self) -> SeriesJson {
+        SeriesJson {
+            time: self.column(|point| point.time),
+            ops_per_sec: self.column(|point| point.ops_per_sec),
+            used_memory: self.column(|point| point.used_memory),
+            lag_bytes: self.column(|point| point.lag_bytes),
+            command_us: self.column(|point| point.command_us),
+            ping_us: self.column(|point| point.ping_us),
+        }
+    }
+
+    fn column<T>(&self, field: fn(&Point) -> T) -> Vec<T> {
+        self.0.iter().map(field).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::Value;
 
     #[test]
     fn old_points_are_dropped_and_unknown_values_are_gaps() {
         let mut series = Series::default();
         (0..1000).for_each(|time| series.add(time, &Deployment::default()));
-        let json = series.json();
+        let json = client::json::value(&series.json());
         assert_eq!(json["time"], Value::from_iter(400..1000));
         assert_eq!(json["ops_per_sec"], Value::from_iter(vec![Value::Null; MAX_POINTS]));
     }

@@ -1,16 +1,65 @@
 //! The reply to `/api/state`.
 
-use crate::dashboard::job::Jobs;
+use crate::dashboard::job::{JobJson, Jobs};
 use crate::dashboard::monitor::Survey;
-use crate::dashboard::series::Series;
+use crate::dashboard::series::{Series, SeriesJson};
 use crate::dashboard::timeline::Timeline;
-use crate::doctor;
+use crate::doctor::{self, FailoverJson, LosslessJson, NodeJson, RiskJson};
 use client::Address;
-use serde_json::{Value, json};
+use planner::Slots;
+use serde::Serialize;
 use std::cmp::Reverse;
 use survey::{Deployment, OpenSlot, Shard};
 
 const MAX_SLOW_COMMANDS: usize = 50;
+
+#[derive(Serialize)]
+pub(crate) struct StateJson<'s> {
+    #[serde(flatten)]
+    survey: &'s SurveyJson,
+    actions: bool,
+    job: Option<JobJson>,
+}
+
+#[derive(Serialize)]
+pub(crate) struct SurveyJson {
+    time: u64,
+    kind: &'static str,
+    seed: String,
+    error: Option<String>,
+    shards: Vec<ShardJson>,
+    nodes: Vec<NodeJson>,
+    migrations: Vec<MigrationJson>,
+    slowlog: Vec<SlowCommandJson>,
+    failovers: Vec<FailoverJson>,
+    risks: Vec<RiskJson>,
+    series: SeriesJson,
+}
+
+#[derive(Serialize)]
+struct ShardJson {
+    name: String,
+    slots: Slots,
+    nodes: Vec<String>,
+    served: bool,
+    lossless: Option<LosslessJson>,
+}
+
+#[derive(Serialize)]
+struct MigrationJson {
+    slot: u16,
+    from: Option<String>,
+    to: Option<String>,
+}
+
+#[derive(Serialize)]
+struct SlowCommandJson {
+    node: String,
+    time: u64,
+    duration_us: u64,
+    command: Vec<String>,
+    client: String,
+}
 
 /// The part that changes with each survey.
 pub(crate) fn survey(
@@ -19,48 +68,43 @@ pub(crate) fn survey(
     deployment: &Deployment,
     timeline: &Timeline,
     series: &Series,
-) -> Value {
+) -> SurveyJson {
     let name = |node: usize| deployment.nodes[node].name();
-    let shard = |shard: &Shard| {
-        json!({
-            "name": shard.name,
-            "slots": shard.slots.runs(),
-            "nodes": Value::from_iter(shard.servers().map(name)),
-            "served": deployment.is_served(shard),
-            "lossless": doctor::lossless_json(deployment, shard),
-        })
+    let shard = |shard: &Shard| ShardJson {
+        name: shard.name.clone(),
+        slots: shard.slots.clone(),
+        nodes: Vec::from_iter(shard.servers().map(name)),
+        served: deployment.is_served(shard),
+        lossless: doctor::lossless_json(deployment, shard),
     };
     let migrating = [deployment.open_slots.clone(), deployment.exported_slots()].concat();
     let migration = |open: &OpenSlot| {
         let (from, to) = (open.from.map(name), open.to.map(name));
-        json!({"slot": open.slot, "from": from, "to": to})
+        MigrationJson { slot: open.slot, from, to }
     };
     let nodes = deployment.nodes.iter().map(|node| doctor::node_json(deployment, node));
     let failovers = timeline.failovers(deployment);
-    json!({
-        "time": now,
-        "kind": deployment.kind.name(),
-        "seed": survey::name(seed),
-        "error": deployment.error(),
-        "shards": Value::from_iter(deployment.shards.iter().map(shard)),
-        "nodes": Value::from_iter(nodes),
-        "migrations": Value::from_iter(migrating.iter().map(migration)),
-        "slowlog": slow_log(deployment),
-        "failovers": Value::from_iter(failovers.iter().map(doctor::failover_json)),
-        "risks": Value::from_iter(doctor::risks(deployment).iter().map(doctor::risk_json)),
-        "series": series.json(),
-    })
+    SurveyJson {
+        time: now,
+        kind: deployment.kind.name(),
+        seed: survey::name(seed),
+        error: deployment.error().map(String::from),
+        shards: Vec::from_iter(deployment.shards.iter().map(shard)),
+        nodes: Vec::from_iter(nodes),
+        migrations: Vec::from_iter(migrating.iter().map(migration)),
+        slowlog: slow_log(deployment),
+        failovers: Vec::from_iter(failovers.iter().map(doctor::failover_json)),
+        risks: Vec::from_iter(doctor::risks(deployment).iter().map(doctor::risk_json)),
+        series: series.json(),
+    }
 }
 
 /// Adds the job, whose progress is always current.
-pub(crate) fn complete(survey: &Survey, actions: bool, jobs: &Jobs) -> Value {
-    let mut state = survey.json.clone();
-    state["actions"] = actions.into();
-    state["job"] = jobs.status();
-    state
+pub(crate) fn complete<'s>(survey: &'s Survey, actions: bool, jobs: &Jobs) -> StateJson<'s> {
+    StateJson { survey: &survey.json, actions, job: jobs.status() }
 }
 
-fn slow_log(deployment: &Deployment) -> Value {
+fn slow_log(deployment: &Deployment) -> Vec<SlowCommandJson> {
     let mut entries = Vec::new();
     for node in &deployment.nodes {
         entries.extend(
@@ -68,13 +112,11 @@ fn slow_log(deployment: &Deployment) -> Value {
         );
     }
     entries.sort_by_key(|(_, entry)| Reverse(entry.time));
-    Value::from_iter(entries.iter().take(MAX_SLOW_COMMANDS).map(|(node, entry)| {
-        json!({
-            "node": node.name(),
-            "time": entry.time.saturating_mul(1000),
-            "duration_us": entry.duration_us,
-            "command": entry.command,
-            "client": entry.client,
-        })
+    Vec::from_iter(entries.iter().take(MAX_SLOW_COMMANDS).map(|(node, entry)| SlowCommandJson {
+        node: node.name(),
+        time: entry.time.saturating_mul(1000),
+        duration_us: entry.duration_us,
+        command: entry.command.clone(),
+        client: entry.client.clone(),
     }))
 }

@@ -4,64 +4,123 @@ mod keys;
 mod lossless;
 
 pub(crate) use keys::keys_json;
-pub use lossless::{lossless_json, lossless_table, shards_json};
+pub use lossless::{LosslessJson, lossless_json, lossless_table, shards_json};
 
 use crate::doctor::checks::{Risk, Severity};
 use crate::doctor::history::Failover;
 use crate::doctor::keys::Rankings;
 use client::table::{self, align, plural};
-use serde_json::{Value, json};
+use keys::RankingsJson;
+use lossless::ShardJson;
+use serde::Serialize;
 use survey::units::{date, name, size};
 use survey::{Deployment, Node, Reading, Role};
 
 /// How many failovers the text shows.
 const SHOWN_FAILOVERS: usize = 10;
 
+#[derive(Serialize)]
+struct ReportJson<'r> {
+    kind: &'static str,
+    nodes: Vec<NodeJson>,
+    shards: Vec<ShardJson>,
+    risks: Vec<RiskJson>,
+    failovers: Vec<FailoverJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    keys: Option<RankingsJson<'r>>,
+}
+
+/// A node, for `doctor --json` and the dashboard.
+#[derive(Serialize)]
+pub struct NodeJson {
+    address: String,
+    host: String,
+    id: Option<String>,
+    role: &'static str,
+    primary: Option<String>,
+    server: Option<String>,
+    error: Option<String>,
+    link: Option<&'static str>,
+    lag_bytes: Option<u64>,
+    in_sync: Option<bool>,
+    keys: Option<u64>,
+    used_memory: Option<u64>,
+    maxmemory: Option<u64>,
+    clients: Option<u64>,
+    ops_per_sec: Option<u64>,
+    ping_us: Option<u64>,
+    uptime_s: Option<u64>,
+}
+
+/// A risk, for `doctor --json` and the dashboard.
+#[derive(Serialize)]
+pub struct RiskJson {
+    check: &'static str,
+    severity: &'static str,
+    message: String,
+    remedy: String,
+}
+
+/// A failover, for `doctor --json` and the dashboard.
+#[derive(Serialize)]
+pub struct FailoverJson {
+    time: u64,
+    shard: Option<String>,
+    old_primary: Option<String>,
+    new_primary: Option<String>,
+    cause: Option<String>,
+    explanation: String,
+    epoch: Option<u64>,
+    votes: Option<u64>,
+    quorum: Option<u64>,
+    downtime_ms: Option<u64>,
+    lossless: bool,
+    discarded_bytes: Option<u64>,
+    discarded_is_minimum: Option<bool>,
+}
+
 pub(crate) fn json(
     deployment: &Deployment,
     risks: &[Risk],
     failovers: &[Failover],
     keys: Option<&Rankings>,
-) -> Value {
-    let mut report = json!({
-        "kind": deployment.kind.name(),
-        "nodes": Value::from_iter(deployment.nodes.iter().map(|node| node_json(deployment, node))),
-        "shards": shards_json(deployment),
-        "risks": Value::from_iter(risks.iter().map(risk_json)),
-        "failovers": Value::from_iter(failovers.iter().map(failover_json)),
-    });
-    if let Some(keys) = keys {
-        report["keys"] = keys_json(keys);
-    }
-    report
+) -> String {
+    client::json::pretty(&ReportJson {
+        kind: deployment.kind.name(),
+        nodes: deployment.nodes.iter().map(|node| node_json(deployment, node)).collect(),
+        shards: shards_json(deployment),
+        risks: risks.iter().map(risk_json).collect(),
+        failovers: failovers.iter().map(failover_json).collect(),
+        keys: keys.map(keys_json),
+    })
 }
 
 /// A node of `doctor --json`.
-pub fn node_json(deployment: &Deployment, node: &Node) -> Value {
+pub fn node_json(deployment: &Deployment, node: &Node) -> NodeJson {
     let reading = node.reading();
     let server = reading.filter(|_| node.role != Role::Sentinel);
     let number = |field| reading.and_then(|reading| reading.info.number(field));
     let keys = server
         .map(|reading| reading.info.databases().map(|db| db.keys).fold(0, u64::saturating_add));
-    json!({
-        "address": node.name(),
-        "host": node.host,
-        "id": node.id,
-        "role": node.role.name(),
-        "primary": node.primary.map(|primary| deployment.nodes[primary].name()),
-        "server": product(node),
-        "error": node.error,
-        "link": reading.and_then(Reading::link),
-        "lag_bytes": deployment.lag(node),
-        "in_sync": in_sync(deployment, node),
-        "keys": keys,
-        "used_memory": number("used_memory"),
-        "maxmemory": number("maxmemory"),
-        "clients": number("connected_clients"),
-        "ops_per_sec": server.and_then(|reading| Some(reading.load?.commands.round() as u64)),
-        "ping_us": reading.map(|reading| reading.ping.as_micros() as u64),
-        "uptime_s": number("uptime_in_seconds"),
-    })
+    NodeJson {
+        address: node.name(),
+        host: node.host.clone(),
+        id: node.id.clone(),
+        role: node.role.name(),
+        primary: node.primary.map(|primary| deployment.nodes[primary].name()),
+        server: product(node),
+        error: node.error.clone(),
+        link: reading.and_then(Reading::link),
+        lag_bytes: deployment.lag(node),
+        in_sync: in_sync(deployment, node),
+        keys,
+        used_memory: number("used_memory"),
+        maxmemory: number("maxmemory"),
+        clients: number("connected_clients"),
+        ops_per_sec: server.and_then(|reading| Some(reading.load?.commands.round() as u64)),
+        ping_us: reading.map(|reading| reading.ping.as_micros() as u64),
+        uptime_s: number("uptime_in_seconds"),
+    }
 }
 
 /// Whether a server is in its shard's in-sync set; `None` if it never can be.
@@ -75,28 +134,28 @@ fn in_sync(deployment: &Deployment, node: &Node) -> Option<bool> {
 }
 
 /// A risk of `doctor --json`.
-pub fn risk_json(risk: &Risk) -> Value {
-    let Risk { check, severity, message, remedy } = risk;
-    json!({"check": check, "severity": severity.name(), "message": message, "remedy": remedy})
+pub fn risk_json(risk: &Risk) -> RiskJson {
+    let Risk { check, severity, message, remedy } = risk.clone();
+    RiskJson { check, severity: severity.name(), message, remedy }
 }
 
 /// A failover of `doctor --json`.
-pub fn failover_json(failover: &Failover) -> Value {
-    json!({
-        "time": failover.time,
-        "shard": failover.shard,
-        "old_primary": failover.old_primary.as_ref().map(name),
-        "new_primary": failover.new_primary.as_ref().map(name),
-        "cause": failover.cause,
-        "explanation": failover.explanation(),
-        "epoch": failover.epoch,
-        "votes": failover.votes,
-        "quorum": failover.quorum,
-        "downtime_ms": failover.downtime_ms,
-        "lossless": failover.is_lossless,
-        "discarded_bytes": failover.discarded.map(|loss| loss.bytes),
-        "discarded_is_minimum": failover.discarded.map(|loss| loss.is_minimum),
-    })
+pub fn failover_json(failover: &Failover) -> FailoverJson {
+    FailoverJson {
+        time: failover.time,
+        shard: failover.shard.clone(),
+        old_primary: failover.old_primary.as_ref().map(name),
+        new_primary: failover.new_primary.as_ref().map(name),
+        cause: failover.cause.clone(),
+        explanation: failover.explanation(),
+        epoch: failover.epoch,
+        votes: failover.votes,
+        quorum: failover.quorum,
+        downtime_ms: failover.downtime_ms,
+        lossless: failover.is_lossless,
+        discarded_bytes: failover.discarded.map(|loss| loss.bytes),
+        discarded_is_minimum: failover.discarded.map(|loss| loss.is_minimum),
+    }
 }
 
 fn product(node: &Node) -> Option<String> {

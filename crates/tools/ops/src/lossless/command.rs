@@ -161,7 +161,7 @@ fn json(deployment: &Deployment, risks: &[Risk]) -> Value {
     json!({
         "kind": deployment.kind.name(),
         "shards": crate::doctor::shards_json(deployment),
-        "risks": Value::from_iter(risks.iter().map(crate::doctor::risk_json)),
+        "risks": Vec::from_iter(risks.iter().map(crate::doctor::risk_json)),
     })
 }
 

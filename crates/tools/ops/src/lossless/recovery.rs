@@ -8,7 +8,6 @@ use crate::lossless::error::{Error, Result};
 use client::Address;
 use client::info::address;
 use recovery::{Action, Choices, Plan, Server, Step};
-use serde_json::json;
 use std::collections::BTreeSet;
 use std::io::{BufRead, Write};
 use std::time::Duration;
@@ -116,7 +115,7 @@ impl Recovery<'_> {
             self.await_kept_copies(&shown)?;
         }
         if self.is_json {
-            println!("{:#}", json!({"applied": is_applied, "shards": report::json(&shown)}));
+            println!("{}", report::json(&shown, is_applied));
         }
         let is_complete = shown.plan.shards.iter().all(|shard| shard.is_possible());
         Ok(is_complete && report::shards_without_servers(&shown.deployment).is_empty())

@@ -1,6 +1,6 @@
 //! The statistics of a check, and their output.
 
-use serde_json::json;
+use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,6 +28,21 @@ pub(super) struct Counts {
     /// Failed requests by cause.
     causes: Mutex<BTreeMap<String, u64>>,
     pub(super) stop: Arc<AtomicBool>,
+}
+
+#[derive(Serialize)]
+struct ReportJson {
+    reads: u64,
+    read_errors: u64,
+    writes: u64,
+    write_errors: u64,
+    lost: u64,
+    unacknowledged: u64,
+    duplicates: u64,
+    disconnects: u64,
+    longest_unavailability_s: f64,
+    slowest_write_s: f64,
+    errors: BTreeMap<String, u64>,
 }
 
 impl Counts {
@@ -104,20 +119,20 @@ pub(super) fn report(counts: &Counts, as_json: bool) {
         return;
     }
     let rounded = |seconds: f64| (seconds * 1e3).round() / 1e3;
-    let report = json!({
-        "reads": Counts::get(&counts.reads),
-        "read_errors": Counts::get(&counts.read_errors),
-        "writes": Counts::get(&counts.writes),
-        "write_errors": Counts::get(&counts.write_errors),
-        "lost": Counts::get(&counts.lost),
-        "unacknowledged": Counts::get(&counts.unacknowledged),
-        "duplicates": Counts::get(&counts.duplicates),
-        "disconnects": Counts::get(&counts.disconnects),
-        "longest_unavailability_s": rounded(longest),
-        "slowest_write_s": rounded(slowest),
-        "errors": counts.causes().into_iter().collect::<BTreeMap<_, _>>(),
-    });
-    println!("{report}");
+    let report = ReportJson {
+        reads: Counts::get(&counts.reads),
+        read_errors: Counts::get(&counts.read_errors),
+        writes: Counts::get(&counts.writes),
+        write_errors: Counts::get(&counts.write_errors),
+        lost: Counts::get(&counts.lost),
+        unacknowledged: Counts::get(&counts.unacknowledged),
+        duplicates: Counts::get(&counts.duplicates),
+        disconnects: Counts::get(&counts.disconnects),
+        longest_unavailability_s: rounded(longest),
+        slowest_write_s: rounded(slowest),
+        errors: counts.causes().into_iter().collect(),
+    };
+    println!("{}", client::json::compact(&report));
 }
 
 #[cfg(test)]

@@ -2,39 +2,72 @@
 
 use crate::doctor::keys::{Ranked, Rankings};
 use client::table::align;
-use serde_json::{Value, json};
+use serde::Serialize;
 use survey::units::size;
 
 /// Longer key names are cut in the text.
 const NAME_WIDTH: usize = 80;
 
+#[derive(Serialize)]
+pub(crate) struct RankingsJson<'r> {
+    hottest_keys: Vec<KeyJson<'r>>,
+    hottest_slots: Vec<SlotJson<'r>>,
+    largest_keys: Vec<KeyJson<'r>>,
+    largest_slots: Vec<SlotJson<'r>>,
+    omissions: &'r [String],
+}
+
+#[derive(Serialize)]
+struct KeyJson<'r> {
+    key: &'r str,
+    database: Option<u32>,
+    node: &'r str,
+    #[serde(flatten)]
+    weight: Weight,
+}
+
+#[derive(Serialize)]
+struct SlotJson<'r> {
+    slot: Option<u16>,
+    node: &'r str,
+    #[serde(flatten)]
+    weight: Weight,
+}
+
+/// The unit is the name of the field.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Weight {
+    UsPerSec(u64),
+    Bytes(u64),
+}
+
 /// The `keys` of `doctor --keys --json`.
-pub(crate) fn keys_json(rankings: &Rankings) -> Value {
-    let keys = |ranking: &[Ranked], unit: &str| -> Value {
-        let one = |Ranked { name, database, node, weight }: &Ranked| {
-            json!({
-                "key": name,
-                "database": database,
-                "node": node,
-                unit: weight,
-            })
+pub(crate) fn keys_json<'r>(rankings: &'r Rankings) -> RankingsJson<'r> {
+    let keys = |ranking: &'r [Ranked], unit: fn(u64) -> Weight| {
+        let one = |ranked: &'r Ranked| KeyJson {
+            key: &ranked.name,
+            database: ranked.database,
+            node: &ranked.node,
+            weight: unit(ranked.weight),
         };
         ranking.iter().map(one).collect()
     };
-    let slots = |ranking: &[Ranked], unit: &str| -> Value {
-        let one = |ranked: &Ranked| {
-            let slot = ranked.name.parse::<u16>().ok();
-            json!({"slot": slot, "node": ranked.node, unit: ranked.weight})
+    let slots = |ranking: &'r [Ranked], unit: fn(u64) -> Weight| {
+        let one = |ranked: &'r Ranked| SlotJson {
+            slot: ranked.name.parse().ok(),
+            node: &ranked.node,
+            weight: unit(ranked.weight),
         };
         ranking.iter().map(one).collect()
     };
-    json!({
-        "hottest_keys": keys(&rankings.hottest_keys, "us_per_sec"),
-        "hottest_slots": slots(&rankings.hottest_slots, "us_per_sec"),
-        "largest_keys": keys(&rankings.largest_keys, "bytes"),
-        "largest_slots": slots(&rankings.largest_slots, "bytes"),
-        "omissions": rankings.omissions,
-    })
+    RankingsJson {
+        hottest_keys: keys(&rankings.hottest_keys, Weight::UsPerSec),
+        hottest_slots: slots(&rankings.hottest_slots, Weight::UsPerSec),
+        largest_keys: keys(&rankings.largest_keys, Weight::Bytes),
+        largest_slots: slots(&rankings.largest_slots, Weight::Bytes),
+        omissions: &rankings.omissions,
+    }
 }
 
 pub(super) fn key_sections(rankings: &Rankings) -> [(&'static str, Vec<String>); 5] {

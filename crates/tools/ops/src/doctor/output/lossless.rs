@@ -1,35 +1,65 @@
 //! Formats the lossless mode of each shard as text or JSON.
 
 use client::table::align;
-use serde_json::{Value, json};
+use serde::Serialize;
 use survey::lossless::{Status, Witness};
 use survey::units::name;
 use survey::{Deployment, Shard};
 
-/// The lossless mode of a shard; `null` if it is off.
-pub fn lossless_json(deployment: &Deployment, shard: &Shard) -> Value {
-    let Some(status) = deployment.lossless(shard) else { return Value::Null };
-    let witness =
-        |witness: &Witness| json!({"address": name(&witness.address), "state": witness.state});
-    json!({
-        "state": status.state.name(),
-        "reason": status.reason,
-        "term": status.term,
-        "in_sync": in_sync(deployment, &status),
-        "out_of_sync": out_of_sync(deployment, shard, &status),
-        "witnesses": Value::from_iter(status.witnesses.iter().map(witness)),
-        "uncommitted_bytes": status.uncommitted_bytes,
-        "wait_ms": status.wait_ms,
+/// A shard that serves keys.
+#[derive(Serialize)]
+pub struct ShardJson {
+    name: String,
+    primary: String,
+    lossless: Option<LosslessJson>,
+}
+
+/// The state of a shard in lossless mode.
+#[derive(Serialize)]
+pub struct LosslessJson {
+    state: &'static str,
+    reason: Option<String>,
+    term: Option<u64>,
+    in_sync: Vec<String>,
+    out_of_sync: Vec<String>,
+    witnesses: Vec<WitnessJson>,
+    uncommitted_bytes: u64,
+    wait_ms: u64,
+}
+
+#[derive(Serialize)]
+struct WitnessJson {
+    address: String,
+    state: String,
+}
+
+/// The lossless mode of a shard; `None` if it is off.
+pub fn lossless_json(deployment: &Deployment, shard: &Shard) -> Option<LosslessJson> {
+    let status = deployment.lossless(shard)?;
+    let witness = |witness: &Witness| WitnessJson {
+        address: name(&witness.address),
+        state: witness.state.clone(),
+    };
+    Some(LosslessJson {
+        state: status.state.name(),
+        reason: status.reason.clone(),
+        term: status.term,
+        in_sync: in_sync(deployment, &status),
+        out_of_sync: out_of_sync(deployment, shard, &status),
+        witnesses: status.witnesses.iter().map(witness).collect(),
+        uncommitted_bytes: status.uncommitted_bytes,
+        wait_ms: status.wait_ms,
     })
 }
 
 /// The shards that serve keys, each with its primary and its lossless mode.
-pub fn shards_json(deployment: &Deployment) -> Value {
-    Value::from_iter(deployment.serving().map(|shard| {
-        let primary = deployment.nodes[shard.primary].name();
-        let lossless = lossless_json(deployment, shard);
-        json!({"name": shard.name, "primary": primary, "lossless": lossless})
-    }))
+pub fn shards_json(deployment: &Deployment) -> Vec<ShardJson> {
+    let one = |shard: &Shard| ShardJson {
+        name: shard.name.clone(),
+        primary: deployment.nodes[shard.primary].name(),
+        lossless: lossless_json(deployment, shard),
+    };
+    deployment.serving().map(one).collect()
 }
 
 /// A table of the shards that serve keys. The witnesses of each are listed only if they differ.

@@ -3,7 +3,7 @@
 use super::Situation;
 use client::table::align;
 use recovery::{Action, Server, ShardPlan};
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::collections::BTreeMap;
 use survey::{Deployment, Kind, Shard};
 
@@ -13,6 +13,36 @@ const REPLACED: &str = "all writes since a change of the witnesses that these se
                         missed. Other servers have probably replaced them. If any of those can be \
                         started, do that instead: after this recovery, both sides would accept \
                         writes.";
+
+#[derive(Serialize)]
+struct ReportJson<'r> {
+    applied: bool,
+    shards: Vec<ShardJson<'r>>,
+}
+
+#[derive(Serialize)]
+struct ShardJson<'r> {
+    name: &'r str,
+    state: &'r str,
+    copies: Vec<CopyJson<'r>>,
+    unreachable: Vec<&'r str>,
+    action: Option<&'static str>,
+    keep: Option<&'r str>,
+    reason: Option<String>,
+    missing: Option<String>,
+    may_lose_writes: bool,
+    plan: String,
+}
+
+#[derive(Serialize)]
+struct CopyJson<'r> {
+    server: &'r str,
+    role: &'static str,
+    term: Option<u64>,
+    in_sync: bool,
+    offset: u64,
+    keys: u64,
+}
 
 /// The plan for an operator.
 pub(super) fn lines(situation: &Situation) -> Vec<String> {
@@ -38,8 +68,10 @@ pub(super) fn lines(situation: &Situation) -> Vec<String> {
 }
 
 /// The plans of the shards, for a script.
-pub(super) fn json(situation: &Situation) -> Value {
-    shards(situation).map(|shard| shard.json()).collect()
+pub(super) fn json(situation: &Situation, is_applied: bool) -> String {
+    let reports = Vec::from_iter(shards(situation));
+    let shards = reports.iter().map(ShardReport::json).collect();
+    client::json::pretty(&ReportJson { applied: is_applied, shards })
 }
 
 /// A sentence for each shard of a cluster that no plan can cover.
@@ -177,13 +209,18 @@ impl ShardReport<'_> {
         ]
     }
 
-    fn json(&self) -> Value {
+    fn json(&self) -> ShardJson<'_> {
         let copy = |index: &usize| {
             let server = &self.servers[*index];
             let term = Some(data_term(server)).filter(|term| *term > 0);
-            json!({"server": server.name, "role": role(server), "term": term,
-                   "in_sync": self.plan.in_sync.contains(index),
-                   "offset": server.offset, "keys": server.keys})
+            CopyJson {
+                server: &server.name,
+                role: role(server),
+                term,
+                in_sync: self.plan.in_sync.contains(index),
+                offset: server.offset,
+                keys: server.keys,
+            }
         };
         let action = match self.plan.action {
             Action::Promote => Some("promote"),
@@ -193,18 +230,18 @@ impl ShardReport<'_> {
             Action::Complete => Some("complete"),
             Action::None(_) => None,
         };
-        json!({
-            "name": self.name,
-            "state": self.state(),
-            "copies": Value::from_iter(self.plan.copies.iter().map(copy)),
-            "unreachable": Value::from_iter(self.unreachable.keys().map(String::as_str)),
-            "action": action,
-            "keep": action.map(|_| &self.chosen().name),
-            "reason": self.has_choice().then(|| self.reason()),
-            "missing": self.has_choice().then(|| self.missing()),
-            "may_lose_writes": action.is_some() && self.plan.action != Action::Promote,
-            "plan": self.steps(),
-        })
+        ShardJson {
+            name: &self.name,
+            state: self.state(),
+            copies: Vec::from_iter(self.plan.copies.iter().map(copy)),
+            unreachable: Vec::from_iter(self.unreachable.keys().map(String::as_str)),
+            action,
+            keep: action.map(|_| self.chosen().name.as_str()),
+            reason: self.has_choice().then(|| self.reason()),
+            missing: self.has_choice().then(|| self.missing()),
+            may_lose_writes: action.is_some() && self.plan.action != Action::Promote,
+            plan: self.steps(),
+        }
     }
 
     /// Why the copy was chosen.
