@@ -1,9 +1,10 @@
 //! Counters in the format of nutcracker's stats port.
 
 use super::Pool;
+use serde::{Serialize, Serializer};
 
 /// Statistics of a pool. Connection and queue fields are gauges; the others only increase.
-#[derive(Clone, Default, Debug)]
+#[derive(Clone, Default, Debug, Serialize)]
 pub struct PoolStats {
     /// Clients that closed their connection.
     pub client_eof: u64,
@@ -18,11 +19,12 @@ pub struct PoolStats {
     /// Fragments that multi-key requests were split into.
     pub fragments: u64,
     /// For each server, in the pool's order.
+    #[serde(skip)]
     pub servers: Vec<ServerStats>,
 }
 
 /// Statistics of one server.
-#[derive(Clone, Default, Debug)]
+#[derive(Clone, Default, Debug, Serialize)]
 pub struct ServerStats {
     /// Connections that the server closed.
     pub server_eof: u64,
@@ -53,9 +55,10 @@ pub struct ServerStats {
 }
 
 /// Process-wide statistics.
-#[derive(Clone, Default, Debug)]
+#[derive(Clone, Default, Debug, Serialize)]
 pub struct ProcessStats {
     /// Name of the host.
+    #[serde(skip)]
     pub source: String,
     /// Seconds since the start.
     pub uptime: u64,
@@ -74,97 +77,50 @@ impl PoolStats {
     }
 }
 
-/// Formats the stats port's JSON, with nutcracker's exact whitespace.
+#[derive(Serialize)]
+struct StatsJson<'a> {
+    service: &'static str,
+    source: &'a str,
+    version: &'static str,
+    #[serde(flatten)]
+    process: &'a ProcessStats,
+    #[serde(flatten, serialize_with = "by_name")]
+    pools: Vec<(&'a str, PoolJson<'a>)>,
+}
+
+#[derive(Serialize)]
+struct PoolJson<'a> {
+    #[serde(flatten)]
+    counts: &'a PoolStats,
+    #[serde(flatten, serialize_with = "by_name")]
+    servers: Vec<(&'a str, &'a ServerStats)>,
+}
+
+/// Formats the stats port's JSON, with nutcracker's fields in nutcracker's order.
 pub fn json<'a>(
     process: &ProcessStats,
     pools: impl Iterator<Item = (&'a Pool, &'a PoolStats)>,
 ) -> String {
-    let mut text = String::from("{\"service\":\"nutcracker\", \"source\":");
-    string(&process.source, &mut text);
-    text += ", \"version\":\"0.5.0\", ";
-    numbers(&process.fields(), &mut text);
-    for (at, (pool, counts)) in pools.enumerate() {
-        text += if at > 0 { "," } else { ", " };
-        string(&pool.name, &mut text);
-        text += ": {";
-        numbers(&counts.fields(), &mut text);
-        for (at, (server, counts)) in pool.servers.iter().zip(&counts.servers).enumerate() {
-            text += if at > 0 { "," } else { ", " };
-            string(&server.name, &mut text);
-            text += ": {";
-            numbers(&counts.fields(), &mut text);
-            text += "}";
-        }
-        text += "}";
-    }
-    text + "}\n"
+    let pools = pools.map(|(pool, counts)| {
+        let names = pool.servers.iter().map(|server| server.name.as_str());
+        (pool.name.as_str(), PoolJson { counts, servers: names.zip(&counts.servers).collect() })
+    });
+    let stats = StatsJson {
+        service: "nutcracker",
+        source: &process.source,
+        version: "0.5.0",
+        process,
+        pools: pools.collect(),
+    };
+    serde_json::to_string(&stats).expect("all keys are strings") + "\n"
 }
 
-/// A number and its name.
-type Field = (&'static str, u64);
-
-impl ProcessStats {
-    fn fields(&self) -> [Field; 4] {
-        [
-            ("uptime", self.uptime),
-            ("timestamp", self.timestamp),
-            ("total_connections", self.total_connections),
-            ("curr_connections", self.curr_connections),
-        ]
-    }
-}
-
-impl PoolStats {
-    fn fields(&self) -> [Field; 6] {
-        [
-            ("client_eof", self.client_eof),
-            ("client_err", self.client_err),
-            ("client_connections", self.client_connections),
-            ("server_ejects", self.server_ejects),
-            ("forward_error", self.forward_error),
-            ("fragments", self.fragments),
-        ]
-    }
-}
-
-impl ServerStats {
-    fn fields(&self) -> [Field; 13] {
-        [
-            ("server_eof", self.server_eof),
-            ("server_err", self.server_err),
-            ("server_timedout", self.server_timedout),
-            ("server_connections", self.server_connections),
-            ("server_ejected_at", self.server_ejected_at),
-            ("requests", self.requests),
-            ("request_bytes", self.request_bytes),
-            ("responses", self.responses),
-            ("response_bytes", self.response_bytes),
-            ("in_queue", self.in_queue),
-            ("in_queue_bytes", self.in_queue_bytes),
-            ("out_queue", self.out_queue),
-            ("out_queue_bytes", self.out_queue_bytes),
-        ]
-    }
-}
-
-fn numbers(fields: &[Field], text: &mut String) {
-    for (at, (name, number)) in fields.iter().enumerate() {
-        let comma = if at > 0 { ", " } else { "" };
-        *text += &format!("{comma}\"{name}\":{number}");
-    }
-}
-
-/// Appends an arbitrary name as an escaped JSON string.
-fn string(name: &str, text: &mut String) {
-    text.push('"');
-    for c in name.chars() {
-        match c {
-            '"' | '\\' => text.extend(['\\', c]),
-            '\0'..' ' => *text += &format!("\\u{:04x}", u32::from(c)),
-            c => text.push(c),
-        }
-    }
-    text.push('"');
+/// Makes each name a key, and keeps their order.
+fn by_name<S: Serializer>(
+    entries: &[(&str, impl Serialize)],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(entries.iter().map(|(name, entry)| (name, entry)))
 }
 
 #[cfg(test)]
@@ -211,7 +167,7 @@ beta:
     );
 
     #[test]
-    fn the_text_is_that_of_nutcracker() {
+    fn the_text_is_that_of_nutcracker_without_its_spaces() {
         let settings = NutcrackerConfig::read(FILE).unwrap();
         let mut counts: Vec<PoolStats> = settings.pools.iter().map(PoolStats::new).collect();
         counts[1].server_ejects = 7;
@@ -223,6 +179,6 @@ beta:
             total_connections: 5,
             curr_connections: 2,
         };
-        assert_eq!(json(&process, settings.pools.iter().zip(&counts)), SENT);
+        assert_eq!(json(&process, settings.pools.iter().zip(&counts)), SENT.replace(' ', ""));
     }
 }
