@@ -15,6 +15,7 @@ pub mod maintenance;
 pub mod number;
 pub mod percent;
 pub mod proxied;
+pub mod release;
 pub mod reply;
 pub mod reply_scanner;
 pub mod request;
