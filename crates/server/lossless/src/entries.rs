@@ -7,7 +7,7 @@
 
 use crc::{CRC_32_ISO_HDLC, Crc};
 
-/// Begins a line that release 0.3 would reject for its keyword, and so takes for a comment.
+/// Begins an entry that a reader without its keyword takes for a comment, instead of rejecting it.
 pub(crate) const LATER: &str = "#+ ";
 
 static CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);

@@ -1,13 +1,14 @@
 //! A server's connections to its witnesses.
 
 use crate::address::Address;
-use crate::message::{Dialect, Reply, Request};
+use crate::message::{Reply, Request};
 use crate::presence::Presence;
 use crate::record::MAX_LEN;
 use connector::{ConnectAttempt, Credentials};
 use machine::{CloseReason, ConnId, Event, Instant, Level, Out, Peer, Span, Token};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use wire::release::TOO_OLD;
 use wire::request::encode;
 
 /// The high bits of the tokens of witness connections.
@@ -73,8 +74,6 @@ struct Link {
     credentials: usize,
     /// Why the last attempt failed, until the witness answers again.
     error: Option<String>,
-    /// The newest dialect that the witness has not rejected on this connection.
-    dialect: Dialect,
 }
 
 #[derive(Debug)]
@@ -88,7 +87,7 @@ enum State {
 impl Link {
     fn new(now: Instant) -> Self {
         let (state, deadline, retry) = (State::Closed, Some(now), FIRST_RETRY);
-        Link { state, deadline, retry, credentials: 0, error: None, dialect: Dialect::Presences }
+        Link { state, deadline, retry, credentials: 0, error: None }
     }
 
     fn conn(&self) -> Option<ConnId> {
@@ -155,7 +154,7 @@ impl Links {
                 State::Open(conn) if link.deadline.is_none() => {
                     if let Some(request) = protocol.next_request(&address, now) {
                         let mut bytes = Vec::new();
-                        let words = request.words(protocol.presence(), link.dialect);
+                        let words = request.words(protocol.presence());
                         encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
                         out.queue(conn, &bytes);
                         link.deadline = Some(now + TIMEOUT);
@@ -253,8 +252,6 @@ impl Links {
     /// Tries the link's current credentials. After the last ones, it goes on without any.
     fn authenticate(&mut self, address: &Address, conn: ConnId, out: &mut Out) {
         let Some(link) = self.links.get_mut(address) else { return };
-        // The process may be of a later release than the last one.
-        link.dialect = Dialect::Presences;
         let Some(credentials) = self.options.credentials.get(link.credentials) else {
             (link.state, link.deadline) = (State::Open(conn), None);
             return;
@@ -307,12 +304,6 @@ impl Links {
             link.credentials += 1;
             return self.authenticate(&address, conn, out);
         }
-        if let Some(dialect) = link.dialect.previous().filter(|_| line == "-ERR syntax error") {
-            // The protocol starts again, as on a new connection.
-            link.dialect = dialect;
-            link.deadline = None;
-            return protocol.on_disconnect(&address);
-        }
         let Some(reply) = line.strip_prefix('+').and_then(Reply::parse) else {
             if line.starts_with("-NOAUTH") || line.starts_with("-NOPERM") {
                 link.credentials = (link.credentials + 1) % (self.options.credentials.len() + 1);
@@ -332,10 +323,56 @@ fn describe(line: &str) -> String {
     let error = line.strip_prefix('-').unwrap_or_default();
     let is_unsupported = ["ERR unknown command", "ERR Unrecognized REPLCONF", "ERR syntax error"];
     if error.is_empty() || is_unsupported.iter().any(|start| error.starts_with(start)) {
-        "it is not a Holdfast server or Sentinel that supports lossless mode".into()
+        // Redis and an older witness reject a request with the same errors.
+        format!(
+            "it is not a Holdfast server or Sentinel that supports lossless mode, or it {TOO_OLD}"
+        )
     } else if error.starts_with("NOAUTH") {
         "authentication failed; set lossless-witness-password".into()
     } else {
         wire::words::one_line(&error.chars().take(200).collect::<String>()).to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::id::ShardId;
+    use machine::Stopwatch;
+
+    struct Reader(Address);
+
+    impl Requester for Reader {
+        fn contacts(&self) -> impl Iterator<Item = &Address> {
+            [&self.0].into_iter()
+        }
+
+        fn next_request(&mut self, _: &Address, _: Instant) -> Option<Request> {
+            Some(Request::Get(ShardId(1)))
+        }
+
+        fn on_reply(&mut self, _: &Address, reply: Reply, _: Instant) {
+            panic!("an error was taken for the reply {reply}");
+        }
+
+        fn on_disconnect(&mut self, _: &Address) {}
+    }
+
+    #[test]
+    fn a_witness_of_an_older_release_is_reported_with_the_next_step() {
+        let mut reader = Reader(Address::new("10.0.0.1", 7000).expect("an address"));
+        let (mut links, mut out) = (Links::default(), Out::new(Stopwatch::Virtual(0)));
+        let peer = Peer::Unix { path: String::new() };
+        // The first failure is not reported.
+        for attempt in 1..=2 {
+            let now = Instant(0) + Span::secs(attempt);
+            let (conn, token) = (ConnId(1), Token(TOKENS | attempt));
+            links.advance(&mut reader, now, &mut out);
+            links.connected(token, conn, &peer, &mut out);
+            links.advance(&mut reader, now, &mut out);
+            links.received(conn, b"-ERR syntax error\r\n", &mut reader, now, &mut out);
+        }
+        let errors = Vec::from_iter(links.errors());
+        assert!(matches!(errors[..], [(_, why)] if why.ends_with(TOO_OLD)), "{errors:?}");
     }
 }

@@ -19,27 +19,6 @@ const FROM: &str = "FROM";
 /// Precedes the attendance at the end of a reply.
 const ATTENDANCE: &str = " | ";
 
-/// What a witness understands. It rejects anything newer with a syntax error.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Dialect {
-    /// Release 0.2. It grants the default lease, which covers all that a primary relies on.
-    Plain,
-    /// A request may state the duration of its lease.
-    Durations,
-    /// It may also state its sender's presence.
-    Presences,
-}
-
-impl Dialect {
-    pub(crate) fn previous(self) -> Option<Dialect> {
-        match self {
-            Dialect::Plain => None,
-            Dialect::Durations => Some(Dialect::Plain),
-            Dialect::Presences => Some(Dialect::Durations),
-        }
-    }
-}
-
 /// `REPLCONF WITNESS shard ...`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Request {
@@ -101,8 +80,8 @@ impl Request {
         }
     }
 
-    /// The whole command, without what a witness of this dialect would reject.
-    pub(crate) fn words(&self, presence: Option<&Presence>, dialect: Dialect) -> Vec<String> {
+    /// The whole command.
+    pub(crate) fn words(&self, presence: Option<&Presence>) -> Vec<String> {
         let (name, arguments) = match self {
             Request::Find { names, except } => ("FIND", vec![list(names), list(except)]),
             Request::Get(_) => ("GET", vec![]),
@@ -116,11 +95,10 @@ impl Request {
         let mut words = [head.to_vec(), arguments].concat();
         if let Some((_, duration)) = self.lease()
             && duration != LEASE
-            && dialect >= Dialect::Durations
         {
             words.push(duration.as_millis().to_string());
         }
-        if let Some(presence) = presence.filter(|_| dialect >= Dialect::Presences) {
+        if let Some(presence) = presence {
             words.extend([FROM.into(), presence.to_string()]);
         }
         words
@@ -228,7 +206,7 @@ mod tests {
             Request::Lease(shard, term, Span::secs(3)),
             Request::Release(shard),
         ] {
-            let words = request.words(presence.as_ref(), Dialect::Presences);
+            let words = request.words(presence.as_ref());
             let words: Vec<&[u8]> = words[2..].iter().map(String::as_bytes).collect();
             assert_eq!(Request::parse_with_presence(&words), Some((request, presence.clone())));
         }
@@ -244,14 +222,8 @@ mod tests {
     #[test]
     fn a_duration_is_stated_only_if_it_is_unusual_and_accepted_only_within_its_range() {
         let (shard, term) = (ShardId(0xa), Term::parse("1.2").unwrap());
-        let presence = Presence::parse("ab/f/1/leading/3/70/0");
-        let count = |millis, dialect| {
-            let request = Request::Lease(shard, term, Span::millis(millis));
-            request.words(presence.as_ref(), dialect).len()
-        };
-        assert_eq!(count(1000, Dialect::Durations), 5);
-        let dialects = [Dialect::Plain, Dialect::Durations, Dialect::Presences];
-        assert_eq!(dialects.map(|dialect| count(300, dialect)), [5, 6, 8]);
+        let count = |millis| Request::Lease(shard, term, Span::millis(millis)).words(None).len();
+        assert_eq!([1000, 300].map(count), [5, 6]);
         for duration in ["99", "3001", "-1", "1s", "300 300"] {
             let words = ["a", "LEASE", "1.2"].into_iter().chain(duration.split(' '));
             assert_eq!(Request::parse(&words.map(str::as_bytes).collect::<Vec<_>>()), None);

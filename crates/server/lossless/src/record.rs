@@ -12,8 +12,8 @@ use std::fmt;
 pub(crate) const MAX_MEMBERS: usize = 16;
 /// How many former primaries a record remembers.
 pub(crate) const MAX_FORMER: usize = 8;
-/// Begins the entry of the reserve among the former primaries, where older versions keep it as a
-/// name. It ends with the record's own term, because they copy it to later records.
+/// Begins the entry of the reserve among the former primaries. It ends with the record's own term,
+/// because a record that release 0.2 has stored may have a copy of an earlier record's entry.
 const RESERVE: &str = "reserve=";
 /// Begins the entry for [`Record::is_solo`] in the same place, which ends with the record's own
 /// term and version.
