@@ -94,8 +94,6 @@ pub mod own_flag {
     pub const LEASED: u32 = 32;
     /// The sender is loading, or is a replica that waits for its first snapshot.
     pub const LOADING: u32 = 64;
-    /// The sender understands [`Body::Handoff`](super::Body::Handoff).
-    pub const HANDOFF: u32 = 256;
     /// The sender was a primary with an acknowledged claim, and has saved that it is now a replica
     /// of its successor.
     pub const CONCEDED: u32 = 512;
@@ -105,14 +103,10 @@ pub mod own_flag {
     pub const WITHDRAWN: u32 = 2048;
     /// The sender of this PONG is about to exit. It gives no further vote or lease.
     pub const LEAVING: u32 = 4096;
-    /// The sender supports atomic slot migration.
-    pub const ATOMIC_MIGRATION: u32 = 8192;
     /// The sender is a primary with slots that it has given away, and does not claim.
     pub const GIVING: u32 = 16384;
     /// The sender is a replica that lacks writes, and waits for its primary to restart.
     pub const AWAITS_RESTART: u32 = 32768;
-    /// The sender replaces a lossless primary when its lease lapses, and accepts such a successor.
-    pub const WITNESS_FAILOVER: u32 = 1 << 16;
     /// The sender was elected by witnesses, so its predecessor can no longer serve.
     pub const FENCED: u32 = 1 << 17;
     /// The sender is a primary that has left its shard, so it replaces no other primary.
@@ -125,6 +119,14 @@ pub mod own_flag {
     pub const AUTHENTICATES: u32 = 1 << 21;
     /// The sender has the `deployment-*` directives, so it wants its links authenticated.
     pub const DECLARED: u32 = 1 << 22;
+
+    // UPGRADE(0.4): without these three flags, 0.4 treats the sender as it treats a Redis node.
+    /// The sender understands [`Body::Handoff`](super::Body::Handoff).
+    pub const HANDOFF: u32 = 256;
+    /// The sender supports atomic slot migration.
+    pub const ATOMIC_MIGRATION: u32 = 8192;
+    /// The sender replaces a lossless primary when its lease lapses, and accepts such a successor.
+    pub const WITNESS_FAILOVER: u32 = 1 << 16;
 }
 
 /// Holdfast's fields in the reserved bytes of the header.
@@ -132,13 +134,12 @@ pub mod own_flag {
 pub struct HoldfastFields {
     /// Random ID generated at each process start; never zero.
     pub boot_id: u64,
-    /// See [`own_flag`]. The upper half is stored apart, and older versions send zero there.
+    /// See [`own_flag`]. The upper half is stored apart.
     pub flags: u32,
     /// How often this process has changed the role or the claim that it announces. It orders the
-    /// packets of the two links to a peer. Older versions send zero.
+    /// packets of the two links to a peer.
     pub announcement: u64,
-    /// For how many milliseconds the sender honours a lease or vote that this packet grants. Older
-    /// versions send zero.
+    /// For how many milliseconds the sender honours a lease or vote that this packet grants.
     pub lease_ms: u32,
 }
 
@@ -335,7 +336,7 @@ pub enum Body {
     },
     /// Asks the primary to pause its clients for a manual failover.
     ManualStart,
-    /// A step at the end of a slot migration. Sent only to nodes with [`own_flag::HANDOFF`].
+    /// A step at the end of a slot migration. Sent only to Holdfast nodes.
     Handoff {
         /// Which step.
         step: Handoff,

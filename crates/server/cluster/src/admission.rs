@@ -46,10 +46,12 @@ impl fmt::Debug for BusAccess {
 pub(crate) struct Admission {
     /// `None` until the data plane has sent it.
     access: Option<BusAccess>,
+    // UPGRADE(0.4): it does not authenticate. The methods for exemptions go with this field.
     /// The servers of the deployment whose release cannot authenticate.
     exempt: BTreeSet<NodeId>,
     nonces: u64,
     next_log: Instant,
+    next_release_log: Instant,
     next_survey: Instant,
 }
 
@@ -164,6 +166,12 @@ impl Admission {
         self.access.is_some() && take_turn(&mut self.next_log, LOG_PERIOD, now)
     }
 
+    /// Whether the refusal of an older release is to be logged.
+    pub(crate) fn take_release_log_turn(&mut self, now: Instant) -> bool {
+        take_turn(&mut self.next_release_log, LOG_PERIOD, now)
+    }
+
+    // UPGRADE(0.4): a refused node may have been rolled back.
     /// Whether the data plane is to be asked for the releases of its peers.
     pub(crate) fn take_survey_turn(&mut self, now: Instant) -> bool {
         take_turn(&mut self.next_survey, SURVEY_PERIOD, now)

@@ -133,11 +133,10 @@ impl Config {
         Span::millis(self.node_timeout)
     }
 
-    /// The duration that a grant or vote states. Redis, Valkey and older versions state none, and
-    /// are assumed to have this node's timeout.
+    /// The duration that a grant or vote states. Redis and Valkey state none, and are assumed to
+    /// have this node's timeout.
     pub(crate) fn stated_duration(&self, header: &Header) -> Span {
-        let stated = header.holdfast.map(|own| own.lease_ms).filter(|millis| *millis > 0);
-        stated.map_or(self.timeout(), |millis| Span::millis(millis.into()))
+        header.holdfast.map_or(self.timeout(), |own| Span::millis(own.lease_ms.into()))
     }
 
     /// How long the data plane may stall.

@@ -102,6 +102,7 @@ pub enum ToNode {
     },
     /// All nodes that recoveries have given up, as nodes.conf has them. This node may be one.
     GivenUp(Vec<NodeId>),
+    // UPGRADE(0.4): it does not authenticate.
     /// A node of the cluster has not authenticated, and may have been rolled back to an older
     /// release. Answered by [`ToCluster::Exempt`] if a poll shows that.
     RefusedNode,
@@ -261,6 +262,7 @@ pub enum ToCluster {
     },
     /// The passwords or the membership have changed.
     Access(BusAccess),
+    // UPGRADE(0.4): it does not authenticate.
     /// This server of the deployment has reported a release that cannot authenticate on the bus.
     Exempt(NodeId),
     /// Remove these nodes from the cluster for good. Answered by [`ToNode::GivenUp`].

@@ -216,8 +216,8 @@ pub struct Topology {
     pub recovering: bool,
     /// Some primary with slots runs Redis or Valkey, and votes without regard to lossless mode.
     pub has_foreign_voters: bool,
-    /// No node is known to be a Redis, Valkey or older Holdfast node, so a lossless shard may fail
-    /// over when its lease lapses.
+    /// No node is known to be a Redis or Valkey node, so a lossless shard may fail over when its
+    /// lease lapses.
     pub has_witness_failover: bool,
     /// The nodes that have been heard from, and do not support atomic slot migration.
     pub key_by_key_nodes: Vec<NodeId>,

@@ -12,8 +12,8 @@ use crate::lease::LeaseHolder;
 use crate::members::{Member, MemberKey, Members};
 use machine::{Instant, Span};
 
-/// Time for the UPDATE packets of voters that answer but grant no lease yet. Older versions do not
-/// dispute a claim in any other way.
+// UPGRADE(0.4): its packets look like those of 0.3, which disputes a claim in no other way.
+/// Time for the UPDATE packets of voters that answer but grant no lease yet.
 const CORRECTION_TIME: Span = Span::millis(500);
 
 /// This node's claim, while it still has the former primary's epoch.
@@ -27,10 +27,9 @@ pub(crate) struct Takeover {
 impl Takeover {
     /// Begins a takeover, unless it needs a new epoch at once. Also returns the primary's epoch.
     pub(crate) fn begin(members: &Members, now: Instant) -> Option<(Takeover, u64)> {
-        // Redis, Valkey and older versions accept a claim only with a higher epoch. A node that
-        // has been silent since this one started is no reason to hurry: it may own these slots.
-        let is_accepted =
-            members.others().all(|(_, member)| member.status.supports_handoff != Some(false));
+        // Redis and Valkey accept a claim only with a higher epoch. A node that has been silent
+        // since this one started is no reason to hurry: it may own these slots.
+        let is_accepted = members.others().all(|(_, member)| !member.status.is_foreign);
         let (_, primary) =
             members.my_primary().filter(|(_, primary)| is_accepted && primary.slots() > 0)?;
         Some((Takeover { since: now, answered: None }, primary.config_epoch()))

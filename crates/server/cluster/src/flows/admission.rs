@@ -4,11 +4,13 @@ use crate::NodeId;
 use crate::admission::{Handshake, Unproven};
 use crate::bus::Link;
 use crate::cluster::Cluster;
+use crate::members::NodeAddress;
 use crate::message::ToNode;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use machine::{ConnId, Level, Now, Out};
-use wire::bus::{Authentication, Body, Packet, own_flag};
+use wire::bus::{Authentication, Body, Header, Packet, own_flag};
+use wire::release::TOO_OLD;
 
 impl Cluster {
     /// Processes a packet of `len` bytes if its link is admitted. Otherwise the packet waits for
@@ -26,6 +28,8 @@ impl Cluster {
             return self.advance_handshake(now, conn, sender, step, out);
         } else if self.links.is_scout(conn) {
             return self.drop_conn(now, conn, out);
+        } else if is_from_older_release(&packet.header) {
+            return self.refuse_release(now, conn, &packet.header, out);
         }
         if let Some(link) = self.links.open.get_mut(&conn) {
             link.can_authenticate = packet.header.has_own_flag(own_flag::AUTHENTICATES);
@@ -109,6 +113,18 @@ impl Cluster {
         }
     }
 
+    /// Closes the link of a Holdfast node that lacks features on which the others rely.
+    fn refuse_release(&mut self, now: Now, conn: ConnId, header: &Header, out: &mut Out) {
+        if self.admission.take_release_log_turn(now.mono) {
+            let NodeAddress { ip, port, .. } = self.sender_address(conn, header);
+            out.log(
+                Level::Warning,
+                format_args!("Closing the cluster bus link with {ip}:{port}, which {TOO_OLD}"),
+            );
+        }
+        self.drop_conn(now, conn, out);
+    }
+
     /// Closes the link of a peer that is not admitted.
     pub(crate) fn refuse_link(
         &mut self,
@@ -132,4 +148,12 @@ impl Cluster {
         }
         self.drop_conn(now, conn, out);
     }
+}
+
+/// Whether the sender is a Holdfast node of release 0.2 or earlier. The packets of 0.3 look like
+/// those of 0.4, so only a deployment can refuse that release, by its report.
+fn is_from_older_release(header: &Header) -> bool {
+    // UPGRADE(0.4): it lacks the flag AUTHENTICATES, which every later release sets.
+    let is_previous = header.has_own_flag(own_flag::WITNESS_FAILOVER);
+    header.holdfast.is_some() && !header.has_own_flag(own_flag::AUTHENTICATES) && !is_previous
 }

@@ -172,6 +172,7 @@ impl Cluster {
         let conceded_to = self.announcer.conceded_to;
         let may_win = !me.is_replica() || announced.primary || self.election.counts_votes();
         let flags = [
+            // UPGRADE(0.4): it reads these flags.
             (own_flag::HANDOFF | own_flag::ATOMIC_MIGRATION | own_flag::WITNESS_FAILOVER, true),
             (own_flag::AUTHENTICATES, true),
             (own_flag::DECLARED, self.config.is_declared),

@@ -223,9 +223,7 @@ impl Cluster {
         member.announced_epoch = header.current_epoch;
         member.boot = header.holdfast.map(|own| own.boot_id);
         member.status.grant_duration = self.config.stated_duration(header);
-        member.status.supports_handoff = Some(header.has_own_flag(own_flag::HANDOFF));
-        member.status.lacks_atomic_migration = !header.has_own_flag(own_flag::ATOMIC_MIGRATION);
-        member.status.lacks_witness_failover = !header.has_own_flag(own_flag::WITNESS_FAILOVER);
+        member.status.is_foreign = header.holdfast.is_none();
         member.status.is_lossless = header.has_own_flag(own_flag::LOSSLESS);
         member.status.awaits_restart = header.has_own_flag(own_flag::AWAITS_RESTART);
         let is_ahead = header.has_own_flag(own_flag::LOADING) || header.offset > self.data.offset;

@@ -259,8 +259,7 @@ impl Cluster {
     }
 
     fn send_handoff(&mut self, to: MemberKey, step: Handoff, slots: SlotSet, out: &mut Out) {
-        let receiver =
-            self.members.get(to).filter(|member| member.status.supports_handoff == Some(true));
+        let receiver = self.members.get(to).filter(|member| member.boot.is_some());
         if let Some(conn) = receiver.and_then(Member::conn) {
             let config_epoch = self.members.me().config_epoch();
             self.send(conn, &self.packet(Body::Handoff { step, config_epoch, slots }), out);

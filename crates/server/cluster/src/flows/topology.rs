@@ -72,10 +72,9 @@ impl Cluster {
         self.links.traffic.connections = self.links.iter().count() as u64;
         let owners = self.owners();
         let order = self.order();
-        let older =
-            self.members.others().filter(|(_, member)| member.status.lacks_atomic_migration);
+        let foreign = self.members.others().filter(|(_, member)| member.status.is_foreign);
         Topology {
-            key_by_key_nodes: older.map(|(_, member)| member.id()).collect(),
+            key_by_key_nodes: foreign.map(|(_, member)| member.id()).collect(),
             generation: self.view.generation,
             current_epoch: self.epochs.current,
             nodes: order.into_iter().map(|(_, member)| self.view(member)).collect(),
@@ -88,10 +87,7 @@ impl Cluster {
                 .members
                 .iter()
                 .any(|(_, member)| member.is_voter() && member.boot.is_none()),
-            has_witness_failover: !self
-                .members
-                .iter()
-                .any(|entry| entry.1.status.lacks_witness_failover),
+            has_witness_failover: !self.members.iter().any(|(_, member)| member.status.is_foreign),
             is_unsaved: self.storage.failing,
             size: self.health.size(),
             traffic: self.links.traffic,

@@ -20,7 +20,7 @@ pub(crate) struct GrantDuration {
 }
 
 impl GrantDuration {
-    /// The state at startup. `saved` is the duration in nodes.conf; older versions wrote none.
+    /// The state at startup. `saved` is the duration in nodes.conf; files of 0.2 have none.
     pub(crate) fn new(timeout: Span, saved: Option<Span>, now: Instant) -> Self {
         let saved = saved.unwrap_or(timeout);
         let mut duration = GrantDuration { current: saved, earlier: None, saved };

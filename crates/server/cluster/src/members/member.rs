@@ -95,10 +95,8 @@ pub(crate) struct Status {
     pub(crate) has_conceded: bool,
     /// How long its grants last.
     pub(crate) grant_duration: Span,
-    /// `None` until it has sent this process a packet.
-    pub(crate) supports_handoff: Option<bool>,
-    pub(crate) lacks_atomic_migration: bool,
-    pub(crate) lacks_witness_failover: bool,
+    /// Its last packet was that of a Redis or Valkey node.
+    pub(crate) is_foreign: bool,
     /// It is this node, and witnesses have elected it.
     pub(crate) has_fenced: bool,
     /// It is this node, and has left its shard to be the primary of a new one.

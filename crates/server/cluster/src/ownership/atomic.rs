@@ -177,7 +177,7 @@ impl Slots {
     /// Records the slots that this replica's primary no longer claims.
     pub(super) fn note_withdrawn(&mut self, claim: Claim<'_>, members: &Members) {
         self.atomic.presumed_unclaimed = SlotSet::default();
-        if !members.known(claim.sender).status.lacks_atomic_migration {
+        if !members.known(claim.sender).status.is_foreign {
             let omitted = self.claimed(claim.sender).without(claim.slots);
             self.atomic.withdrawn = self.atomic.withdrawn.union(&omitted);
         }

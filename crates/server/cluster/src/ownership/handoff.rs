@@ -108,9 +108,9 @@ impl Waiting {
             request.filter(|request| request.action == SetSlotAction::Node(members.my_key()));
         let source = taken.and_then(|SetSlot { slot, .. }| {
             let key = members.key(*slots.open.importing.get(&slot)?)?;
-            let member = members.get(key).filter(|member| {
-                member.status.supports_handoff == Some(true) && !member.is(flag::FAIL)
-            })?;
+            let member = members
+                .get(key)
+                .filter(|member| member.boot.is_some() && !member.is(flag::FAIL))?;
             let (boot, request_at) = (member.boot, Instant(0));
             Some(Source { slot, key, boot, request_at, moved_elsewhere: false })
         });

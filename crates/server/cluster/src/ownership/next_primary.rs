@@ -37,11 +37,8 @@ impl Slots {
     /// free a replica's slots for any claim, so the released ones must be claimed first.
     pub(crate) fn take_next_primary(&mut self, members: &Members) -> Option<NodeId> {
         let (next, me) = (self.next_primary?, members.me());
-        let will_claim = |target: &NodeId| {
-            members
-                .by_id(*target)
-                .is_some_and(|member| member.status.supports_handoff == Some(true))
-        };
+        let will_claim =
+            |target: &NodeId| members.by_id(*target).is_some_and(|member| member.boot.is_some());
         let stays = !me.is_primary() || me.slots() > 0 || !self.open.importing.is_empty();
         if !stays && (self.has_atomic_import() || self.open.released.values().any(will_claim)) {
             return None;

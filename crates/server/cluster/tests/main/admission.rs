@@ -5,6 +5,10 @@ use cluster::message::{Message, ToCluster};
 use cluster::{BusAccess, Config};
 use machine::Span;
 use sha2::{Digest as _, Sha256};
+use sim::local_client::{ClientQueue, LocalClient};
+use std::cell::RefCell;
+use std::rc::Rc;
+use wire::bus::{Body, Header, HoldfastFields, Packet, SlotSet, encode, flag, own_flag};
 
 const KEY: u8 = 1;
 const OTHER_KEY: u8 = 2;
@@ -123,5 +127,47 @@ fn links_are_opened_at_every_step_of_a_password_rotation() {
             reconnect(&mut rig, index);
             assert_eq!(receivers(&mut rig, index).len(), 5);
         }
+    }
+}
+
+/// Sends server 0 a packet of an unknown Holdfast node with these flags.
+fn send_as_stranger(rig: &mut Rig, flags: u32) {
+    let header = Header {
+        port: 7000,
+        plain_port: 0,
+        bus_port: 17000,
+        current_epoch: 0,
+        config_epoch: 0,
+        offset: 0,
+        sender: [b'a'; 40],
+        slots: SlotSet::default(),
+        primary: None,
+        ip: String::new(),
+        holdfast: Some(HoldfastFields { boot_id: 1, flags, ..HoldfastFields::default() }),
+        flags: flag::PRIMARY,
+        down: false,
+        packet_flags: [0; 3],
+    };
+    let mut bytes = Vec::new();
+    encode(&Packet { header, body: Body::Fail([b'b'; 40]) }, &mut bytes);
+    let queue = ClientQueue { outgoing: [bytes].into(), ..ClientQueue::default() };
+    let (queue, bus) = (Rc::new(RefCell::new(queue)), (ip(0), 17000).into());
+    let host = rig.world.host("stranger", ip(9));
+    rig.world.start(host, move |_| Box::new(LocalClient::on_demand(bus, Rc::clone(&queue))));
+    rig.run(SECOND);
+}
+
+#[test]
+fn a_node_that_is_older_than_the_previous_release_is_refused() {
+    let older = own_flag::HANDOFF | own_flag::ATOMIC_MIGRATION;
+    let previous = older | own_flag::WITNESS_FAILOVER;
+    for (flags, is_refused) in [(older, true), (previous, false), (own_flag::AUTHENTICATES, false)]
+    {
+        let mut rig = Rig::apart(1);
+        rig.run(SECOND);
+        send_as_stranger(&mut rig, flags);
+        let refusal = format!("{}:7000, which {}", ip(9), wire::release::TOO_OLD);
+        assert_eq!(rig.logged(0, &refusal), usize::from(is_refused), "{flags}");
+        assert_eq!(rig.logged(0, "FAIL message from unknown node"), usize::from(!is_refused));
     }
 }
