@@ -43,7 +43,7 @@ fn manners(rdb: &[u8]) -> Vec<Manner> {
     let stream = [counted(rdb.len(), &rdb), b"*1\r\n$x\r\n".to_vec()].concat();
     let write = request(&["SET", "out", "of bounds"]);
     let elsewhere = [mock::full_resync(ELSEWHERE), write].concat();
-    let ours = format!("+FULLRESYNC {ID} 18446744073709551615 holdfast\r\n").into_bytes();
+    let ours = format!("+FULLRESYNC {ID} 18446744073709551615 holdfast 0 checked\r\n").into_bytes();
     let instead =
         |name, bytes: &[u8]| Manner { name, instead: Some(bytes.to_vec()), answer: vec![] };
     let answer = |name, answer| Manner { name, instead: None, answer };

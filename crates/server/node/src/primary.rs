@@ -93,11 +93,6 @@ impl ReplicaLinks {
         self.joins_seen != self.replicas.joins()
     }
 
-    /// Marks a replica that sent no claim and may hold writes that this primary has lost.
-    pub(crate) fn mark_ahead(&mut self, conn: ConnId) {
-        self.replicas.mark_ahead(conn);
-    }
-
     /// Whether a replica has sent PSYNC since the last call.
     pub(crate) fn take_attached(&mut self) -> bool {
         std::mem::take(&mut self.attached)

@@ -536,7 +536,7 @@ impl Recovery {
     ) -> bool {
         let (undecided, is_in_window) = (self.is_undecided(), self.is_in_window(now));
         let Some(attempt) = &mut self.attempt else { return false };
-        let has_keys = says.claim.is_none_or(|claim| claim.holding.has_keys);
+        let has_keys = says.claim.is_some_and(|claim| claim.holding.has_keys);
         let reopens = !undecided && is_in_window && has_keys && attempt.usable_data(says).is_some();
         if reopens {
             let Target { host, port } = &replica;

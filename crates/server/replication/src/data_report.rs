@@ -2,7 +2,7 @@
 //!
 //! The report is a capability, `holds:<replication ID>:<last write>:<keys|nokeys>:<relation>`,
 //! because every server ignores capabilities that it does not know. A repointed replica appends
-//! `:repointed` and its previous replication ID to the relation `new`, which older versions read.
+//! `:repointed` and its previous replication ID to the relation `new`.
 
 use crate::replication_id::ReplicationId;
 use alloc::format;

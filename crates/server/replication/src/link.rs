@@ -116,15 +116,11 @@ pub struct FullResync {
     pub id: ReplicationId,
     /// The replication offset of the snapshot.
     pub offset: u64,
-    /// The peer is a Holdfast primary, so its offset reveals writes lost under an earlier ID. False
-    /// for an intermediate replica, which was told which primary to replicate from.
-    pub holdfast: bool,
-    /// The offset at which the replication ID began, if reported.
-    pub start_offset: Option<u64>,
-    /// The primary has checked the replica's [`Claim`]: nothing that it lost is discarded.
+    /// The primary is a Holdfast server, which has checked the replica's [`Claim`]: nothing that it
+    /// lost is discarded.
     pub checked: bool,
-    /// The true offset at which the replication ID began. Unlike `start_offset`, it makes no
-    /// replica refuse the snapshot, so it is always reported, except by older versions.
+    /// The offset at which the replication ID began. Redis and Valkey report none, and release 0.4
+    /// reports the largest possible offset.
     pub branch_offset: Option<u64>,
 }
 
@@ -681,22 +677,21 @@ impl Link {
                 let (Some(id), Some(position)) = (id, position) else {
                     return self.refused("Master replied with wrong +FULLRESYNC", line, now, out);
                 };
-                out.log(Level::Notice, format_args!("Full resync from master: {id}:{position}"));
                 let holdfast = words.next() == Some(HOLDFAST_MARKER);
-                let began = words.next().and_then(wire::number::parse_u64);
+                let branch_offset = words.next().and_then(wire::number::parse_u64);
                 let checked = words.next() == Some(b"checked");
+                // Such a primary may have lost writes that only this replica still has.
+                if holdfast && !checked {
+                    let Target { host, port } = &self.target;
+                    let text = format!("The primary {host}:{port} {}", wire::release::TOO_OLD);
+                    return self.bad(&text, now, out);
+                }
+                out.log(Level::Notice, format_args!("Full resync from master: {id}:{position}"));
                 self.holdfast = holdfast;
                 self.newline = now;
                 self.progress = TransferProgress::default();
                 self.state = State::Receiving(conn, RdbFraming::Header);
-                LinkEvent::Full(FullResync {
-                    id,
-                    offset: position,
-                    holdfast,
-                    start_offset: began,
-                    checked,
-                    branch_offset: words.next().and_then(wire::number::parse_u64),
-                })
+                LinkEvent::Full(FullResync { id, offset: position, checked, branch_offset })
             }
             Some(b"+CONTINUE") => {
                 out.log(

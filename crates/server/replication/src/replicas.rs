@@ -51,8 +51,6 @@ pub struct Replica {
     pub keyless: bool,
     /// It used SYNC, so it never sends ACKs.
     pub pre_psync: bool,
-    /// It sent no claim, and may hold writes that this primary lost in a restart.
-    pub ahead: bool,
     /// Snapshot bytes queued on its connection at the last check.
     queued: usize,
 }
@@ -91,10 +89,18 @@ pub struct Handshake {
     pub recovering: bool,
     /// It reported its version, as Valkey, Holdfast and their tools do.
     pub has_version: bool,
-    /// What a Holdfast replica reports about its data; older versions report only `place`.
+    /// What a Holdfast replica reports about its data.
     pub claim: Option<Claim>,
     /// Its copy, in lossless mode. Each acknowledgement updates this.
     pub copy: Option<CopyReport>,
+}
+
+impl Handshake {
+    /// Whether the replica has data, but is too old to send a claim. A resync could then discard
+    /// writes that this primary has lost.
+    pub fn is_from_older_release(&self) -> bool {
+        self.data_offset.is_some() && self.claim.is_none()
+    }
 }
 
 /// The synchronization state of a replica.
@@ -344,13 +350,6 @@ impl Replicas {
         self.joins
     }
 
-    /// Sets [`Replica::ahead`].
-    pub fn mark_ahead(&mut self, conn: ConnId) {
-        if let Some(replica) = self.by_conn.get_mut(&conn) {
-            replica.ahead = true;
-        }
-    }
-
     /// The replicas that wait for a snapshot.
     pub fn waiting(&self) -> Vec<ConnId> {
         self.in_state(ReplicaState::WaitBgsaveStart)
@@ -526,7 +525,6 @@ impl Replica {
             snapshot_only: false,
             keyless: false,
             pre_psync: false,
-            ahead: false,
             queued: 0,
         }
     }

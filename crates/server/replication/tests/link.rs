@@ -186,6 +186,20 @@ fn an_unreachable_primary_is_retried() {
 }
 
 #[test]
+fn a_snapshot_is_refused_only_from_a_holdfast_primary_that_checks_no_claim() {
+    for (suffix, is_refused) in [(" holdfast 0", true), (" holdfast 0 checked", false), ("", false)]
+    {
+        let mut b = Bench::new("10.0.0.1", LinkOptions::default());
+        b.pass(Span::millis(0));
+        assert!(b.connect(41));
+        b.hear(b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n");
+        let (_, is_up) = b.hear(format!("+FULLRESYNC {ID} 0{suffix}\r\n").as_bytes());
+        let refusal = format!("The primary 10.0.0.1:6379 {}", wire::release::TOO_OLD);
+        assert_eq!((!is_up, b.told().contains(&refusal)), (is_refused, is_refused), "{suffix}");
+    }
+}
+
+#[test]
 fn an_invalid_handshake_reply_closes_the_link() {
     let answers: [(&[&[u8]], &str); 4] = [
         (&[b"-ERR no\r\n"], "Error reply to PING from master: -ERR no"),

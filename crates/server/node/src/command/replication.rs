@@ -318,6 +318,10 @@ impl Node {
 
     /// Returns the error reply if this node cannot serve a sync now.
     fn sync_rejection(&self, session: &Session, cx: &RequestContext<'_>) -> Option<String> {
+        let handshake = self.replica_links.handshake(session);
+        if handshake.is_some_and(|(_, handshake)| handshake.is_from_older_release()) {
+            return Some(format!("ERR The replica {}", wire::release::TOO_OLD));
+        }
         let recovering = self.clustering.as_ref().is_some_and(|cluster| cluster.is_recovering());
         let is_unelected = self.needs_witness_lease() && self.lossless.tenure().is_none();
         if (is_unelected || self.has_outdated_role()) && self.invites_replicas() {

@@ -35,9 +35,6 @@ impl Node {
             out.log(Level::Warning, format_args!("{text}: rejecting its snapshot"));
             return self.reject_full_sync(None, now, out);
         }
-        if self.is_behind(offer) && self.protects(Loss::Behind) {
-            return self.keep_lost_writes(Loss::Behind, now, out);
-        }
         if self.keep_unreplicated_writes(offer, out) || !self.discard_copy(out) {
             return self.reject_full_sync(None, now, out);
         }
@@ -173,28 +170,10 @@ impl Node {
         self.reject_full_sync(Some(loss), now, out);
     }
 
-    /// Whether this replica would keep writes that its primary has lost.
-    fn protects(&self, loss: Loss) -> bool {
-        let relation = self.primary_link.relation(&self.config);
-        authority::restart::late_replica(self.restart_mode(), relation, loss)
-            != LateReplicaAction::Resync
-    }
-
-    /// Whether a snapshot may come from a primary that lost data. Redis, Valkey and older versions
-    /// of Holdfast do not check the replica's claim; but a restart changes the replication ID.
+    /// Whether a snapshot may come from a primary that lost data. Redis and Valkey do not check the
+    /// replica's claim; but a restart changes the replication ID.
     fn is_suspect(&self, offer: FullResync) -> bool {
         !offer.checked && offer.id != self.stream.identity().id
-    }
-
-    /// Whether an older Holdfast primary's replication ID began before this replica's last write.
-    /// Offsets of Redis and Valkey cannot be compared in this way.
-    fn is_behind(&self, offer: FullResync) -> bool {
-        let previous = self.stream.identity().previous;
-        self.is_suspect(offer)
-            && offer.holdfast
-            && previous.is_none_or(|(id, _)| offer.id != id)
-            && self.stream.is_synced()
-            && offer.start_offset.unwrap_or(offer.offset) < self.stream.last_write_offset()
     }
 
     /// Validates and stores a chunk of the incoming snapshot.

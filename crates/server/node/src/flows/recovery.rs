@@ -82,11 +82,7 @@ impl Node {
     ) -> Option<Loss> {
         let (replica, handshake) = self.replica_links.handshake(session)?;
         let (own, has_keys) = (self.stream.identity(), !self.data.keyspace.is_empty());
-        let loss = self.recovery.check_replica(replica, handshake, own, has_keys, now.mono, out);
-        if self.recovery.may_have_lost(handshake, own) {
-            self.replica_links.mark_ahead(session.conn);
-        }
-        loss
+        self.recovery.check_replica(replica, handshake, own, has_keys, now.mono, out)
     }
 
     /// Takes all steps of the recovery that are due.

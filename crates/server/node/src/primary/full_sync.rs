@@ -113,11 +113,8 @@ impl ReplicaLinks {
         for conn in conns {
             let Some(replica) = self.replicas.get(*conn) else { continue };
             if !replica.pre_psync {
-                // A Holdfast replica that sends no claim refuses the snapshot if it has writes
-                // beyond this offset, so it is told the true one only when those were lost.
-                let stated = if replica.ahead { *began } else { i64::MAX as u64 };
                 let word = if replica.holdfast {
-                    format!(" holdfast {stated} checked {began}")
+                    format!(" holdfast {began} checked")
                 } else {
                     String::new()
                 };

@@ -1,7 +1,7 @@
 //! One recovery: which replicas have answered, and which of them can supply lost writes.
 
 use super::record::Record;
-use authority::restart::{Relation, Retained, is_last_resort, is_source};
+use authority::restart::{Retained, is_last_resort, is_source};
 use machine::{Level, Out};
 use replication::{Handshake, ReplicationId, ReplicationIds, Target};
 
@@ -41,8 +41,7 @@ impl Attempt {
 
     /// A replica's replication ID and offset, if it may supply data.
     pub(super) fn usable_data(&self, handshake: &Handshake) -> Option<(ReplicationId, u64)> {
-        // Older versions report no relation.
-        let relation = handshake.claim.map_or(Relation::New, |claim| claim.holding.relation);
+        let relation = handshake.claim?.holding.relation;
         handshake.data_offset.filter(|(id, _)| *id != self.own).filter(|(id, offset)| {
             is_source(relation, self.shares_history(*id, *offset))
                 || is_last_resort(relation, self.retained)

@@ -16,14 +16,6 @@ impl Recovery {
             .map(|(_, retained)| retained)
     }
 
-    /// Whether a replica may hold lost writes. Versions that send no claim decide by themselves.
-    pub(crate) fn may_have_lost(&self, handshake: &Handshake, own: ReplicationIds) -> bool {
-        let lost = |(id, offset)| {
-            self.retained(id, own).is_some_and(|retained| retained.is_behind(offset))
-        };
-        handshake.claim.is_none() && handshake.data_offset.is_some_and(lost)
-    }
-
     /// Why a replica's PSYNC is rejected, if it is. `has_keys`: whether this primary has any.
     pub(crate) fn check_replica(
         &mut self,
