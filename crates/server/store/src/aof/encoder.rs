@@ -105,9 +105,7 @@ impl Encoder {
             return out.tail().extend_from_slice(self.last.as_bytes());
         };
         section.update(self.last.as_bytes());
-        // Earlier releases count the replication offset from the last line, so it is repeated.
-        let last_line = self.last.split_inclusive('\n').next_back().unwrap_or_default();
-        out.tail().extend_from_slice([&self.last, &section.end(), last_line].concat().as_bytes());
+        out.tail().extend_from_slice([self.last.as_str(), &section.end()].concat().as_bytes());
     }
 
     fn add_to_checksum<'a>(&mut self, pieces: impl Iterator<Item = &'a [u8]>) {

@@ -55,7 +55,8 @@ impl Checksums {
     }
 
     /// Returns the lines that end the section, unless none are needed. They must not be passed to
-    /// [`Checksums::add`].
+    /// [`Checksums::add`]. The second line repeats the position: the loader takes a `#HISTORY` line
+    /// directly after a checksum for such a repetition, and for damage if it states anything new.
     pub(super) fn end_section(&mut self) -> Option<String> {
         let position = self.position.filter(|_| self.has_data)?.line();
         let section = self.section.as_mut()?;

@@ -2,8 +2,7 @@
 //!
 //! The format is `#HISTORY:<replication id, or ?> <offset> <database>`. Redis ignores lines that
 //! begin with `#`. Up to the next such line, every following byte of the file is a byte of the
-//! replication stream, except for other annotations. Earlier releases count those too, so the
-//! writer follows each of them with such a line.
+//! replication stream, except for other annotations.
 
 use super::super::SavedReplInfo;
 use crate::lossless_mode::LosslessMode;
