@@ -337,8 +337,7 @@ impl Scaler {
         }
     }
 
-    /// Every server gets the order, because one that rejects it may be a manager of an earlier
-    /// release.
+    /// Sends the order to every server. It affects only those that end up without data.
     fn announce_removal(&self) -> client::Result<()> {
         self.members().try_for_each(|node| {
             order(&mut self.connector.connect(node.endpoint())?, &["EXPECT-REMOVAL"])

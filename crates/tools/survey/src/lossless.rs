@@ -87,7 +87,7 @@ impl State {
 }
 
 impl Status {
-    /// `None` for a server that has no lossless mode: Redis, Valkey or an older release.
+    /// `None` for a server that has no lossless mode: Redis or Valkey.
     pub fn read(info: &Info) -> Option<Status> {
         let name = info.field("lossless")?;
         let flag = |field| info.field(field) == Some("1");

@@ -65,7 +65,7 @@ pub struct Reading {
     pub access: Arc<AccessRules>,
     /// CONFIG GET, with each secret reduced to whether it is set.
     pub config: Record,
-    /// The event history; `None` for Redis, Valkey and older releases.
+    /// The event history; `None` for Redis and Valkey.
     pub events: Option<Vec<Record>>,
     /// What a Sentinel monitors.
     pub groups: Vec<Group>,
@@ -150,10 +150,6 @@ impl Reading {
         if reading.info.field("holdfast_version").is_some() {
             let events = reading.ask(connection, &["EVENTLOG", "GET"])?;
             reading.events = matches!(events, Value::Array(_)).then(|| Record::read_all(&events));
-            // An older release has no history, which is no fault.
-            if ErrorReply::of(&events).is_some_and(|error| error.code() == Code::UnknownCommand) {
-                reading.failed.pop();
-            }
         }
         Ok(reading)
     }
