@@ -35,8 +35,6 @@ pub struct ReplicaSetRoute {
     pub replica: Option<Target>,
     /// How clients and servers use TLS.
     pub tls: RouteTls,
-    /// All servers share their script cache.
-    pub shares_scripts: bool,
 }
 
 /// What the proxy of a replica set does about TLS.
@@ -44,8 +42,6 @@ pub struct ReplicaSetRoute {
 pub enum RouteTls {
     /// Neither side uses it.
     Off,
-    /// The proxy forwards encrypted bytes, because the primary may be of an earlier release.
-    Forward,
     /// The proxy ends a client's TLS session, and has one of its own with the server.
     Decrypt,
     /// The same, and certificates name users. With these credentials, if any, the proxy may pass

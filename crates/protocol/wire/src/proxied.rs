@@ -78,8 +78,6 @@ pub struct RouteReply {
     pub primary: Option<(String, u16)>,
     /// That primary's term.
     pub term: u64,
-    /// All servers share their script cache.
-    pub shares_scripts: bool,
     /// The host and port of each member that answers this server.
     pub members: Vec<(String, u16)>,
 }
@@ -93,14 +91,14 @@ impl RouteReply {
         reply.integer(self.is_cluster.into());
         write_addresses(self.primary.as_slice(), reply);
         reply.integer(self.term as i64);
-        reply.integer(self.shares_scripts.into());
+        // UPGRADE(0.4): its proxy reads here that the servers share their script cache.
+        reply.integer(1);
         write_addresses(&self.members, reply);
     }
 
     /// Reads that array.
     pub fn read(value: &Value) -> Option<Self> {
-        let [name, id, is_cluster, primary, term, shares_scripts, members, ..] = value.items()
-        else {
+        let [name, id, is_cluster, primary, term, _, members, ..] = value.items() else {
             return None;
         };
         Some(RouteReply {
@@ -109,7 +107,6 @@ impl RouteReply {
             is_cluster: number(is_cluster)? != 0,
             primary: read_addresses(primary)?.pop(),
             term: number(term)?,
-            shares_scripts: number(shares_scripts)? != 0,
             members: read_addresses(members)?,
         })
     }

@@ -190,7 +190,7 @@ impl LibraryDistribution {
         for (address, peer) in peers.iter().filter(|(_, peer)| peer.is_serving) {
             let slots = peer.slots.without(&round.confirmed);
             if peer.library_version.is_none() {
-                // Release 0.4 takes no update. Its clients send their changes to each shard.
+                // UPGRADE(0.4): it takes no update. Its clients send their changes to each shard.
                 round.confirmed = round.confirmed.union(&slots);
             } else if !slots.is_empty() && round.paused_until.is_none() {
                 let (version, scope) = (round.version, round.scope.clone());

@@ -1,7 +1,7 @@
 //! The connection to one address, with at most one request at a time.
 
 use crate::comparison::{Findings, Verdict};
-use crate::report::Report;
+use crate::report::{Report, ReportError};
 use crate::settings::Settings;
 use connector::ConnectAttempt;
 use lossless::{Address, DeploymentId, LinkOptions};
@@ -256,8 +256,9 @@ impl Link {
         }
         let text = reply.as_bytes().and_then(|bytes| str::from_utf8(bytes).ok());
         let rejections = std::mem::take(&mut self.rejections);
-        let why = match (text.and_then(Report::parse), error) {
-            (Some(report), _) => return Outcome::Report(Ok(Box::new(report))),
+        let why = match (text.map(Report::parse), error) {
+            (Some(Ok(report)), _) => return Outcome::Report(Ok(Box::new(report))),
+            (Some(Err(error)), _) => error.to_string(),
             (None, Some(error)) if error.starts_with("NOAUTH") || error.starts_with("NOPERM") => {
                 self.credentials += 1;
                 let cause = self.auth_error.take().unwrap_or(error);
@@ -274,7 +275,7 @@ impl Link {
                 "is not this version of Holdfast, or is a Sentinel".into()
             }
             (None, Some(error)) => format!("replies: {error}"),
-            (None, None) => "has sent an invalid report".into(),
+            (None, None) => ReportError::Invalid.to_string(),
         };
         self.fail(why, out)
     }
@@ -285,4 +286,18 @@ fn error_text(reply: &Value) -> Option<String> {
     let Value::Error(text) = reply else { return None };
     let text = String::from_utf8_lossy(&text[..text.len().min(200)]);
     Some(text.split(", with args").next()?.trim_end_matches('.').into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use machine::Stopwatch;
+
+    #[test]
+    fn a_poll_of_an_older_release_fails_with_the_next_step() {
+        let reply = Value::Bulk(b"name:shop\nnode:ab12\n".into());
+        let mut out = Out::new(Stopwatch::Virtual(0));
+        let outcome = Link::default().complete(&reply, &mut Findings::default(), &mut out);
+        assert!(matches!(outcome, Outcome::Report(Err(why)) if why == wire::release::TOO_OLD));
+    }
 }

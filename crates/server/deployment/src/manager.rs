@@ -200,10 +200,9 @@ impl Manager {
         if announcement.ready == own.run {
             self.is_confirmed = true;
         }
-        let is_covered =
-            own.settings.zip(sender.settings).is_some_and(|(own, its)| own.covers(its))
-                && (sender.shard.is_some() || own.is_empty_spare())
-                && !self.may_be_superseded();
+        let is_covered = own.settings.covers(sender.settings)
+            && (sender.shard.is_some() || own.is_empty_spare())
+            && !self.may_be_superseded();
         if let Some(left) = announcement.trusted_until.checked_sub(own.clock).filter(|_| is_covered)
         {
             let until = now + Span::millis(left.min(TRUST_TIME.as_millis()));
@@ -600,7 +599,7 @@ mod tests {
             node: run.into(),
             run: run.into(),
             deployment: Some(DeploymentId(1)),
-            settings: Some(Settings::default().stamp()),
+            settings: Settings::default().stamp(),
             ..Report::default()
         };
         let own = Report { shard: Some(lossless::ShardId(1)), ..member("a") };

@@ -286,8 +286,7 @@ impl Peers {
             let is_member = |peer: &&Report| {
                 own.shares_deployment(peer) && !peer.is_superseded && peer.run != own.run
             };
-            let Some(stamp) = peer.current().filter(is_member).and_then(|peer| peer.settings)
-            else {
+            let Some(stamp) = peer.current().filter(is_member).map(|peer| peer.settings) else {
                 continue;
             };
             let stamps = [stamp, settings.stamp()];

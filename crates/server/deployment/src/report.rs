@@ -10,6 +10,27 @@ use planner::Slots;
 use std::fmt;
 use wire::words::one_line;
 
+/// A field that the previous release sends, and no release before it.
+const REQUIRED_FIELD: &str = "settings";
+
+/// Why a report is refused. Its text completes a sentence that names the sender.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReportError {
+    /// The text is not a report.
+    Invalid,
+    /// The sender is older than the [previous release](wire::release::PREVIOUS).
+    OlderRelease,
+}
+
+impl fmt::Display for ReportError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ReportError::Invalid => "has sent an invalid report",
+            ReportError::OlderRelease => wire::release::TOO_OLD,
+        })
+    }
+}
+
 macro_rules! report {
     ($($(#[$doc:meta])* $name:ident: $type:ty,)*) => {
         /// A server's state. Its text form has one `name:value` line per field. Readers ignore
@@ -21,16 +42,28 @@ macro_rules! report {
 
         impl Report {
             /// Parses the text form.
-            pub fn parse(text: &str) -> Option<Self> {
+            ///
+            /// # Errors
+            /// Why the sender cannot be a peer.
+            pub fn parse(text: &str) -> Result<Self, ReportError> {
                 let mut report = Report::default();
-                for (name, value) in text.lines().filter_map(|line| line.split_once(':')) {
+                let fields = text.lines().filter_map(|line| line.split_once(':'));
+                for (name, value) in fields.clone() {
                     match name {
-                        $(stringify!($name) => report.$name = Field::parse(value)?,)*
+                        $(stringify!($name) => {
+                            report.$name = Field::parse(value).ok_or(ReportError::Invalid)?;
+                        })*
                         _ => {}
                     }
                 }
                 let is_node_id = report.node.bytes().all(|byte| byte.is_ascii_alphanumeric());
-                (is_node_id && !report.node.is_empty()).then_some(report)
+                if !is_node_id || report.node.is_empty() {
+                    Err(ReportError::Invalid)
+                } else if fields.map(|(name, _)| name).all(|name| name != REQUIRED_FIELD) {
+                    Err(ReportError::OlderRelease)
+                } else {
+                    Ok(report)
+                }
             }
         }
 
@@ -171,10 +204,12 @@ report! {
     failed_nodes: Vec<String>,
     /// Its client port and its bus port, as the cluster knows them.
     cluster_ports: Vec<u16>,
+    // UPGRADE(0.4): its reports lack this field, which exempts it on the cluster bus.
     /// Its release authenticates the links of the cluster bus.
     authenticates_bus: bool,
     /// The number of shards for which the slots were last balanced; 0 before they are assigned.
     balanced_for: u16,
+    // UPGRADE(0.4): the version is optional only because its reports have none.
     /// The latest update of the function libraries that it has seen; `None` if its release takes
     /// no updates.
     library_version: Option<Version>,
@@ -187,8 +222,8 @@ report! {
     has_settled_libraries: bool,
 
     // Settings.
-    /// The settings that it has applied; `None` if its release has none.
-    settings: Option<Stamp>,
+    /// The settings that it has applied.
+    settings: Stamp,
     /// The settings that it has on disk.
     saved_settings: Stamp,
     /// A recovery has given it up, or it has not finished asking its peers whether one has.
@@ -199,8 +234,6 @@ report! {
     lacks_users: bool,
     /// It is turning its users into settings, which a new server has to find when it joins.
     is_sharing_users: bool,
-    /// It polls a member whose release has no settings.
-    has_older_peers: bool,
     /// The node IDs of the servers that have lately polled it, except those in its CLUSTER NODES.
     /// Processes that share a node ID are listed by their run IDs.
     pollers: Vec<String>,
@@ -260,7 +293,12 @@ mod tests {
             is_serving: true,
             ..Report::default()
         };
-        assert_eq!(Report::parse(&format!("{report}later:1\n")), Some(report));
+        assert_eq!(Report::parse(&format!("{report}later:1\n")), Ok(report));
+    }
+
+    #[test]
+    fn a_report_without_settings_is_from_an_older_release() {
+        assert_eq!(Report::parse("name:shop\nnode:ab12\n"), Err(ReportError::OlderRelease));
     }
 
     #[test]
@@ -269,7 +307,7 @@ mod tests {
             Report { node: "a".into(), zone: "x\nis_leader:true".into(), ..Report::default() };
         assert!(!report.to_string().lines().any(|line| line == "is_leader:true"));
         for damaged in ["", "node:a b", "node:a\nslots:9 1", "node:a\nslots:0 16384"] {
-            assert_eq!(Report::parse(damaged), None, "{damaged}");
+            assert_eq!(Report::parse(damaged), Err(ReportError::Invalid), "{damaged}");
         }
     }
 }

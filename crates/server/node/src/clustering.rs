@@ -137,9 +137,9 @@ impl ClusterState {
         }
     }
 
-    /// Tells this node's proxy whether the nodes share their settings.
-    pub(crate) fn set_shares_settings(&mut self, is_shared: bool, config: &Config, out: &mut Out) {
-        if self.proxy.as_mut().is_some_and(|proxy| proxy.set_shares_settings(is_shared)) {
+    /// Tells this node's proxy whether the node is in a deployment.
+    pub(crate) fn set_in_deployment(&mut self, is_member: bool, config: &Config, out: &mut Out) {
+        if self.proxy.as_mut().is_some_and(|proxy| proxy.set_in_deployment(is_member)) {
             self.send_proxy_slots(config, out);
         }
     }

@@ -132,7 +132,7 @@ impl ReplyTable {
                     self.clear();
                 }
             }
-            // A primary of an earlier release has kept writes without their replies.
+            // The previous group has no end, so its writes have been kept without their replies.
             GroupNote::Begin | GroupNote::Term if was_in_group => self.clear(),
             GroupNote::Begin | GroupNote::Term => {}
         }

@@ -261,7 +261,7 @@ impl SharedSettings {
 
     /// Adds what the other members need to know to a report.
     pub(crate) fn describe(&self, config: &Config, report: &mut Report) {
-        (report.settings, report.saved_settings) = (Some(self.applied_stamp), self.saved_stamp);
+        (report.settings, report.saved_settings) = (self.applied_stamp, self.saved_stamp);
         report.overrides_users = self.settings.has_users();
         report.lacks_users = application_users(&self.files).next().is_none();
         (report.logins, report.saved_logins) = (logins::of(config), logins::of(&self.files));

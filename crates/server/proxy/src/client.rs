@@ -103,7 +103,7 @@ impl Client {
             if greeting.is_pending() {
                 return Ok(taken);
             } else if let Some(resumption) = resumption {
-                resumption.on_greeted(greeting.take_name())?;
+                resumption.on_greeted(greeting.take_name().ok_or(Disconnect)?)?;
             }
         }
         let rest = &bytes[taken..];

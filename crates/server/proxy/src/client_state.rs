@@ -70,8 +70,8 @@ pub(crate) struct ClientState {
     last_command: Option<&'static Command>,
     /// The number of its latest blocking pop, or 0.
     last_pop: u64,
-    /// The servers share their script cache, so SCRIPT LOAD need not be repeated.
-    shares_scripts: bool,
+    /// The servers of a replica set share their script cache, so SCRIPT LOAD need not be repeated.
+    is_in_replica_set: bool,
     is_watching: bool,
     /// It has sent CLIENT TRACKING, so invalidations arrive between its replies.
     is_tracking: bool,
@@ -149,8 +149,8 @@ impl ClientState {
         self.has_moved &= !covers_writes;
     }
 
-    pub(crate) fn set_shares_scripts(&mut self, shares_scripts: bool) {
-        self.shares_scripts = shares_scripts;
+    pub(crate) fn set_in_replica_set(&mut self) {
+        self.is_in_replica_set = true;
     }
 }
 
@@ -337,7 +337,7 @@ impl ClientState {
             return Err(Disconnect);
         }
         let change = match command {
-            Some(_) if self.shares_scripts && id == Some(CommandId::ScriptLoad) => None,
+            Some(_) if self.is_in_replica_set && id == Some(CommandId::ScriptLoad) => None,
             Some(command) if self.is_subscriber() && is_subscription(command) => {
                 Some(Change::Subscription)
             }

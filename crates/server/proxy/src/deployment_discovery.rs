@@ -60,7 +60,6 @@ struct Following {
     id: String,
     /// `Some(None)`: the forwarder has been told to wait for a primary.
     primary: Option<Option<Target>>,
-    shares_scripts: Option<bool>,
     is_rejected: bool,
     is_stopping: bool,
 }
@@ -84,14 +83,12 @@ impl DeploymentDiscovery {
 
     /// Creates one that routes a [`Forwarder`](crate::Forwarder) to the primary of a replica set.
     pub fn follow(config: DeploymentConfig, name: String, forwarder: Address) -> Self {
-        let (id, primary, shares_scripts) = (String::new(), None, None);
         let following = Following {
             forwarder,
             route: name.clone(),
             name,
-            id,
-            primary,
-            shares_scripts,
+            id: String::new(),
+            primary: None,
             is_rejected: false,
             is_stopping: false,
         };
@@ -206,7 +203,6 @@ impl Following {
             Some(best) => {
                 peers.set_members(&best, out);
                 (self.name, self.id) = (best.name.clone(), best.id.clone());
-                self.describe(best.shares_scripts, config, out);
                 target_of(&best)
             }
             // There is an election, or another deployment has taken the primary's address.
@@ -214,6 +210,9 @@ impl Following {
             // The clients may still reach the primary, for example with another password.
             None => return,
         };
+        if self.primary.is_none() {
+            self.describe(config, out);
+        }
         if self.primary.replace(primary.clone()) == Some(primary.clone()) {
             return;
         }
@@ -225,7 +224,6 @@ impl Following {
             }
             None => out.log(Level::Notice, format_args!("Waiting for a primary of '{name}'")),
         }
-        self.describe(self.shares_scripts.unwrap_or(false), config, out);
         let target = primary.unwrap_or(Target { host: String::new(), port: 0 });
         let name = self.route.clone();
         out.send_message(
@@ -240,13 +238,11 @@ impl Following {
         );
     }
 
-    fn describe(&mut self, shares_scripts: bool, config: &DeploymentConfig, out: &mut Out) {
-        if self.shares_scripts.replace(shares_scripts) != Some(shares_scripts) {
-            let (listens, connects) = (config.listens_with_tls, config.connects_with_tls);
-            let tls = RouteTls::Separate { listens, connects };
-            let route = ReplicaSetRoute { read_port: 0, replica: None, tls, shares_scripts };
-            out.send_message(self.forwarder, Box::new(route));
-        }
+    fn describe(&self, config: &DeploymentConfig, out: &mut Out) {
+        let (listens, connects) = (config.listens_with_tls, config.connects_with_tls);
+        let tls = RouteTls::Separate { listens, connects };
+        let route = ReplicaSetRoute { read_port: 0, replica: None, tls };
+        out.send_message(self.forwarder, Box::new(route));
     }
 }
 

@@ -380,7 +380,7 @@ impl Forwarder {
             if is_readable && is_new && !client.state.is_pinned() {
                 client.resumption = Some(Resumption::new(self.budget.clone()));
             }
-            client.state.set_shares_scripts(route.shares_scripts);
+            client.state.set_in_replica_set();
             let previous = client.resumption.as_ref().map(Resumption::connection_name);
             let (purpose, mut requests) =
                 (previous.map_or(Purpose::Forwarding, Purpose::Resuming), Vec::new());

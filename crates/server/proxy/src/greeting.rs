@@ -3,11 +3,17 @@
 
 use connector::RouteTls;
 use machine::ClientCertificate;
+use std::sync::LazyLock;
+use wire::release::TOO_OLD;
 use wire::request::encode;
 use wire::resumable::{self, CLOSED_ON_PURPOSE, SHARED_CURSORS};
 
 /// The longest reply, which is that of protected mode.
 const MAX_LINE: usize = 4096;
+
+/// The reply to a client whose server does not know the greeting, or cannot resume connections.
+static UNSUPPORTED_SERVER: LazyLock<String> =
+    LazyLock::new(|| format!("-ERR The primary is in no deployment, or {TOO_OLD}\r\n"));
 
 /// How a client is connected.
 #[derive(Clone, Debug, Default)]
@@ -49,6 +55,8 @@ pub(crate) struct Greeting {
     left: u8,
     /// Until it has ended, the connection may have the permissions of the proxy.
     is_privileged: bool,
+    /// The next reply has to name the connection.
+    awaits_name: bool,
     name: Option<ConnectionName>,
 }
 
@@ -66,10 +74,11 @@ impl Greeting {
             Purpose::Reading => words.push(b"READONLY"),
             Purpose::Resuming(previous) => words.extend([resumable::OPTION.as_bytes(), previous]),
         }
+        let awaits_name = matches!(purpose, Purpose::Resuming(_));
         let left = match (transport, tls) {
             (Transport::Plain, RouteTls::Off | RouteTls::Separate { .. }) => {
                 encode(&words, into);
-                return Greeting { left: 1, ..Greeting::default() };
+                return Greeting { left: 1, awaits_name, ..Greeting::default() };
             }
             (Transport::Plain, _) => return Greeting::default(),
             (Transport::Decrypted(Some(certificate)), RouteTls::DecryptWithUsers(credentials)) => {
@@ -91,7 +100,7 @@ impl Greeting {
                 1
             }
         };
-        Greeting { left, is_privileged: true, name: None }
+        Greeting { left, is_privileged: true, awaits_name, name: None }
     }
 
     /// What the server has called the connection, if it has made it resumable.
@@ -113,7 +122,7 @@ impl Greeting {
     /// Takes the replies from the start of a server's output, and returns their length.
     ///
     /// # Errors
-    /// The reply with which the server refuses the connection.
+    /// The reply with which the connection is refused.
     pub(crate) fn take_replies<'b>(&mut self, bytes: &'b [u8]) -> Result<usize, &'b [u8]> {
         let mut at = 0;
         while self.is_pending() {
@@ -121,15 +130,17 @@ impl Greeting {
                 return if bytes.len() - at > MAX_LINE { Err(&[]) } else { Ok(at) };
             };
             let line = &bytes[at..=at + end];
-            // A server of an earlier release serves the client as it always has.
-            let is_unknown = !self.is_privileged && line.starts_with(b"-ERR unknown ");
             let needs_no_password = self.left == 2 && line.starts_with(b"-ERR AUTH ");
             if line[1..].starts_with(CLOSED_ON_PURPOSE.as_bytes()) {
                 return Err(&[]);
-            } else if !line.starts_with(b"+OK") && !is_unknown && !needs_no_password {
+            } else if line.starts_with(b"-ERR unknown ") {
+                return Err(UNSUPPORTED_SERVER.as_bytes());
+            } else if !line.starts_with(b"+OK") && !needs_no_password {
                 return Err(line);
             }
-            self.name = self.name.take().or_else(|| ConnectionName::parse(line));
+            if std::mem::take(&mut self.awaits_name) {
+                self.name = Some(ConnectionName::parse(line).ok_or(UNSUPPORTED_SERVER.as_bytes())?);
+            }
             (at, self.left) = (at + line.len(), self.left - 1);
         }
         Ok(at)
@@ -141,8 +152,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_connection_without_privileges_outlasts_an_unknown_command() {
-        let unknown = b"-ERR unknown subcommand 'PROXIED'\r\n+PONG\r\n";
+    fn only_a_connection_with_privileges_waits_for_the_replies() {
+        let replies = b"+OK\r\n+PONG\r\n";
         let mut plain = Greeting::begin(
             &Transport::Plain,
             &RouteTls::Off,
@@ -150,11 +161,12 @@ mod tests {
             &mut Vec::new(),
         );
         assert_eq!(plain.clone().take_replies(b"-DENIED no\r\n"), Err(&b"-DENIED no\r\n"[..]));
-        assert_eq!(plain.take_replies(&unknown[..9]), Ok(0));
-        assert_eq!(plain.take_replies(unknown), Ok(unknown.len() - 7));
+        assert!(!plain.blocks_requests());
+        assert_eq!(plain.take_replies(&replies[..3]), Ok(0));
+        assert_eq!(plain.take_replies(replies), Ok(5));
         let transport = Transport::Decrypted(None);
         let mut decrypted =
             Greeting::begin(&transport, &RouteTls::Decrypt, Purpose::Forwarding, &mut Vec::new());
-        assert!(decrypted.take_replies(unknown).is_err() && decrypted.blocks_requests());
+        assert!(decrypted.take_replies(b"-DENIED no\r\n").is_err() && decrypted.blocks_requests());
     }
 }

@@ -38,15 +38,6 @@ pub(crate) struct Output<'r> {
     pub(crate) invalidates_all: bool,
 }
 
-/// What the latest server has said in reply to the greeting.
-#[derive(Debug)]
-enum Server {
-    NotGreeted,
-    /// It is of an earlier release, which knows no resumable connections.
-    Legacy,
-    Resumable(ConnectionName),
-}
-
 /// What happens to a client's next request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Admission {
@@ -117,7 +108,8 @@ pub(crate) struct Resumption {
     /// The server has refused a log, so the requests in flight have none.
     is_log_refused: bool,
     history: History,
-    server: Server,
+    /// What the latest server has called the connection; `None` until one has been greeted.
+    connection: Option<ConnectionName>,
     interruption: Option<Interruption>,
     /// Since when the oldest unanswered request has been the server's next one.
     waiting_since: Instant,
@@ -133,7 +125,7 @@ impl Resumption {
             log: None,
             is_log_refused: false,
             history: History::default(),
-            server: Server::NotGreeted,
+            connection: None,
             interruption: None,
             waiting_since: Instant::default(),
             scanner: ReplyScanner::default(),
@@ -167,8 +159,8 @@ impl Resumption {
             Kind::Login | Kind::Binding if self.log.is_some() && may_wait => {
                 return Admission::Wait;
             }
-            // A server of an earlier release would reply to the notice.
-            Kind::Binding if matches!(self.server, Server::NotGreeted) => return Admission::Wait,
+            // A server that rejects the greeting would still run the request.
+            Kind::Binding if self.connection.is_none() => return Admission::Wait,
             Kind::Binding => self.leave(state, to_server),
             Kind::Login => self.end_log(state, to_server),
             _ if self.log.is_some() => {
@@ -188,7 +180,7 @@ impl Resumption {
     /// Asks for frames before a client's first subscription. Returns how to treat the request.
     #[cold]
     fn prepare_subscription(&self, state: &mut ClientState, to_server: &mut Vec<u8>) -> Kind {
-        if !matches!(self.server, Server::Resumable(_)) {
+        if self.connection.is_none() {
             return Kind::Binding;
         } else if !state.is_subscriber() {
             Notice::FrameMessages.encode(to_server);
@@ -202,7 +194,6 @@ impl Resumption {
     fn needs_log(&self, kind: Kind, is_reading: bool) -> bool {
         (kind == Kind::Write || self.history.has_unlogged_writes && is_reading)
             && !self.is_log_refused
-            && !matches!(self.server, Server::Legacy)
     }
 
     /// Acknowledges replies, and keeps a write from overtaking a read whose reply is not logged.
@@ -281,7 +272,7 @@ impl Resumption {
     /// The client will not be resumed, so the server should send it errors as to any other.
     pub(crate) fn leave(&mut self, state: &ClientState, to_server: &mut Vec<u8>) {
         self.history.is_bound = true;
-        if matches!(self.server, Server::Resumable(_)) && state.is_between_requests() {
+        if self.connection.is_some() && state.is_between_requests() {
             Notice::Leave.encode(to_server);
         }
     }
@@ -452,7 +443,7 @@ impl Resumption {
         // The server has not watched what the client does.
         let last_blocking = state.sent();
         own.history = History { has_written: true, has_cursor: true, last_blocking, ..own.history };
-        own.server = Server::Resumable(ConnectionName { name: b"-".into(), shares_cursors: true });
+        own.connection = Some(ConnectionName { name: b"-".into(), shares_cursors: true });
         own.waiting_since = now - client.waited;
         let is_covered = own.kept.iter().flat_map(kinds_of).all(Kind::is_covered_by_log);
         if is_covered && own.interrupt(state, false, now).is_some() {
@@ -464,22 +455,15 @@ impl Resumption {
 
     /// The name that a server has given the latest connection.
     pub(crate) fn connection_name(&self) -> &[u8] {
-        if let Server::Resumable(own) = &self.server { &own.name } else { b"-" }
+        self.connection.as_ref().map_or(b"-", |connection| &connection.name)
     }
 
     /// A server has answered the greeting.
-    pub(crate) fn on_greeted(&mut self, name: Option<ConnectionName>) -> Result<(), Disconnect> {
-        let keeps_cursors = match (&self.server, &name) {
-            (Server::NotGreeted, _) => true,
-            (Server::Resumable(old), Some(new)) => old.shares_cursors && new.shares_cursors,
-            _ => false,
-        };
-        // A server of an earlier release takes only the clients that it always has.
-        let is_unplanned =
-            self.is_interrupted() && self.interruption.is_some_and(|last| !last.is_planned);
-        let is_lost = self.history.has_cursor && !keeps_cursors || name.is_none() && is_unplanned;
-        self.server = name.map_or(Server::Legacy, Server::Resumable);
-        if is_lost { Err(Disconnect) } else { Ok(()) }
+    pub(crate) fn on_greeted(&mut self, name: ConnectionName) -> Result<(), Disconnect> {
+        let keeps_cursors =
+            self.connection.as_ref().is_none_or(|old| old.shares_cursors && name.shares_cursors);
+        self.connection = Some(name);
+        if self.history.has_cursor && !keeps_cursors { Err(Disconnect) } else { Ok(()) }
     }
 
     /// The connection has ended. If the client can continue on another one, returns since when it
@@ -493,8 +477,7 @@ impl Resumption {
         if let Some(subscriber) = state.subscriber() {
             subscriber.on_interrupted();
         }
-        let can_resume = !matches!(self.server, Server::Legacy)
-            && !self.history.has_unlogged_writes
+        let can_resume = !self.history.has_unlogged_writes
             && !self.has_ended(state)
             && state.can_resume()
             && self.kept.has_all_after(state.settled())

@@ -426,12 +426,7 @@ impl Bench {
 
     /// Its route leads to a replica set, and it has connected one client.
     fn into_replica_set(mut self) -> Self {
-        let route = ReplicaSetRoute {
-            read_port: 0,
-            replica: None,
-            tls: RouteTls::Off,
-            shares_scripts: true,
-        };
+        let route = ReplicaSetRoute { read_port: 0, replica: None, tls: RouteTls::Off };
         self.call(Event::Message { from: Address(0), message: Box::new(route) });
         self.accept(CLIENT);
         self.connect(SERVER);
@@ -536,20 +531,22 @@ fn a_cursor_continues_only_on_a_server_that_shares_it() {
 }
 
 #[test]
-fn a_server_of_an_earlier_release_gets_no_notice() {
+fn a_request_that_binds_a_client_waits_for_the_greeting() {
     let mut bench = Bench::in_replica_set();
-    bench.pass_on(CLIENT, SERVER, &encode("WATCH k"));
-    bench.pass_on(SERVER, CLIENT, &format!("{GREETED}+OK\r\n"));
-    assert!(bench.lose_server());
-    assert_eq!(bench.pass_on(NEXT_SERVER, NEXT_SERVER, "-ERR unknown subcommand\r\n"), "");
-    assert!(bench.closes(CLIENT));
+    assert_eq!(bench.pass_on(CLIENT, SERVER, &encode("CLIENT ID")), "");
+    bench.pass_on(SERVER, CLIENT, GREETED);
+    let sent = bench.pass_on(CLIENT, SERVER, &encode("CLIENT ID"));
+    assert_eq!(sent, encode("holdfast:notice leave; CLIENT ID"));
+}
 
-    for (greeting, notice) in [(GREETED, "holdfast:notice leave; "), ("-ERR unknown \r\n", "")] {
+#[test]
+fn a_primary_of_an_older_release_or_outside_a_deployment_is_refused() {
+    for greeting in ["-ERR unknown subcommand 'PROXIED'\r\n", "+OK\r\n"] {
         let mut bench = Bench::in_replica_set();
-        assert_eq!(bench.pass_on(CLIENT, SERVER, &encode("CLIENT ID")), "");
-        bench.pass_on(SERVER, CLIENT, greeting);
-        let sent = bench.pass_on(CLIENT, SERVER, &encode("CLIENT ID"));
-        assert_eq!(sent, encode(&format!("{notice}CLIENT ID")));
+        bench.pass_on(CLIENT, SERVER, INCR);
+        let reply = bench.pass_on(SERVER, CLIENT, greeting);
+        assert!(reply.starts_with("-ERR") && reply.contains(wire::release::TOO_OLD), "{reply}");
+        assert!(bench.closes(CLIENT) && !bench.sent_to(SERVER).contains("INCR"));
     }
 }
 

@@ -8,7 +8,8 @@ use mlua::{Function, Lua};
 /// Compiles a text under a chunk name; `prepare` sets further options. Only text is accepted,
 /// because the VM trusts bytecode.
 ///
-/// A text that is not Lua 5.1 is compiled as Luau, whose extensions earlier releases accepted.
+/// A text that is not Lua 5.1 is compiled as Luau, because the function libraries in data
+/// files and backups may use its extensions.
 pub(crate) fn compile(
     lua: &Lua,
     text: &[u8],

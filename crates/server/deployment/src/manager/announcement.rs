@@ -1,6 +1,6 @@
 //! What the manager sends to each member with its polls.
 
-use crate::report::Report;
+use crate::report::{Report, ReportError};
 
 /// The state of the deployment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,16 +63,22 @@ impl Announcement {
     pub fn parse(words: &[&[u8]]) -> Option<Self> {
         let words = words.iter().take(6).map(|word| str::from_utf8(word).ok());
         let words: Vec<&str> = words.collect::<Option<_>>()?;
-        let [report, state, text, ready, is_leaving, ref rest @ ..] = words[..] else {
+        let [report, state, text, ready, is_leaving, trusted_until] = words[..] else {
             return None;
         };
         Some(Announcement {
-            report: Report::parse(report)?,
+            report: Report::parse(report).ok()?,
             status: Status::new(State::parse(state)?, text),
             ready: ready.into(),
             is_leaving: is_leaving == "1",
-            trusted_until: rest.first().and_then(|clock| clock.parse().ok()).unwrap_or(0),
+            trusted_until: trusted_until.parse().ok()?,
         })
+    }
+
+    /// Whether the arguments are those of a manager whose release is refused.
+    pub fn is_from_older_release(words: &[&[u8]]) -> bool {
+        let report = words.first().and_then(|word| str::from_utf8(word).ok());
+        report.is_some_and(|text| Report::parse(text) == Err(ReportError::OlderRelease))
     }
 
     /// The arguments for one recipient.

@@ -88,10 +88,10 @@ fn partner<'l, 'o>(
 }
 
 /// Whether a shard can do without `node` for a while. One copy suffices only if the loss of its
-/// host would have taken `node` too. A primary of an earlier release reports no need.
+/// host would have taken `node` too.
 fn can_spare(shard: &Shard<'_>, node: Node<'_>) -> bool {
     let remaining = shard.nodes().filter(|own| *own != node).count();
-    (1..=remaining).contains(&usize::from(shard.primary.needed_copies))
+    remaining >= usize::from(shard.primary.needed_copies)
         && (remaining > 1 || node.host() == shard.primary.host())
 }
 

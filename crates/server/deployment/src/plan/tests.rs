@@ -305,7 +305,6 @@ fn replicas_are_not_exchanged_without_a_gain_or_at_a_higher_risk() {
         crowded_cluster().with(1, |report| report.host = "h2".into()),
         crowded_cluster().with(1, |report| report.is_electable = false),
         crowded_cluster().with(3, |report| report.is_electable = false),
-        crowded_cluster().with(2, |report| report.needed_copies = 0),
         in_zones(World::formed(4, 2, 1), "abcc"),
     ] {
         assert!(!is_exchanged(world));

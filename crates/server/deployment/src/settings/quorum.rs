@@ -111,14 +111,13 @@ impl<'q> Quorum<'q> {
 
     /// The last time at which this server is known to have had every confirmed change.
     pub(crate) fn verified_at(&self) -> Option<Instant> {
-        let own = self
-            .own
-            .settings
-            .filter(|_| self.own.deployment.is_some() && !self.own.is_superseded)?;
+        if self.own.deployment.is_none() || self.own.is_superseded {
+            return None;
+        }
         let agrees = |member: &Report| {
             // The caller has later knowledge of this server than its report has.
             let is_reliable = !member.may_be_superseded || member.node == self.own.node;
-            is_reliable && member.settings.is_none_or(|stamp| own.covers(stamp))
+            is_reliable && self.own.settings.covers(member.settings)
         };
         if !self.members().any(Report::is_established) {
             // A server that is starting may not have read its witness file.
@@ -128,8 +127,8 @@ impl<'q> Quorum<'q> {
             let confirms = |witness: &Report| agrees(witness) && !is_given_up(copy, witness);
             self.majority_of(&copy.current_witnesses, confirms)
         });
-        // The witnesses of an adopted shard need not be members, and release 0.3 reports no current
-        // ones. Its lease proves that a primary has not been replaced.
+        // The witnesses of an adopted shard need not be members. Its lease proves that a primary
+        // has not been replaced.
         let serves = |copy: &Report| {
             copy.is_serving && !self.members().any(|witness| is_given_up(copy, witness))
         };
@@ -145,7 +144,7 @@ impl<'q> Quorum<'q> {
     /// # Errors
     /// What is missing.
     pub(crate) fn check_agreement(&self, stamp: Stamp) -> Result<(), String> {
-        if let Some(member) = self.members().find(|member| member.settings != Some(stamp)) {
+        if let Some(member) = self.members().find(|member| member.settings != stamp) {
             let name = member.address.as_ref().map_or(member.node.clone(), ToString::to_string);
             return Err(format!(
                 "{name} does not take it. The servers need the permission deployment|merge"

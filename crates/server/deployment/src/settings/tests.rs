@@ -51,7 +51,7 @@ impl Servers {
         Report {
             node: number.to_string(),
             deployment: Some(DeploymentId(1)),
-            settings: Some(self.applied[number].stamp()),
+            settings: self.applied[number].stamp(),
             saved_settings: self.saved[number].stamp(),
             ..Report::default()
         }

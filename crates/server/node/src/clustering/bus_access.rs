@@ -46,6 +46,7 @@ impl BusAccessFeed {
         self.survey_until = now + SURVEY_TIME;
     }
 
+    // UPGRADE(0.4): only a poll shows that a refused node has been rolled back.
     /// Whether this node has to poll its peers, to learn whether that node has an older release.
     pub(crate) fn wants_survey(&self, now: Instant) -> bool {
         now < self.survey_until

@@ -16,17 +16,17 @@ pub(crate) struct ProxyFeed {
     address: Address,
     /// The slot map that was sent last.
     sent: Option<SlotMap>,
-    shares_settings: bool,
+    is_in_deployment: bool,
 }
 
 impl ProxyFeed {
     pub(super) fn new(address: Address) -> Self {
-        ProxyFeed { address, sent: None, shares_settings: false }
+        ProxyFeed { address, sent: None, is_in_deployment: false }
     }
 
-    /// Records whether the nodes share their settings. Returns whether that has changed.
-    pub(super) fn set_shares_settings(&mut self, is_shared: bool) -> bool {
-        std::mem::replace(&mut self.shares_settings, is_shared) != is_shared
+    /// Records whether this node is in a deployment. Returns whether that has changed.
+    pub(super) fn set_in_deployment(&mut self, is_member: bool) -> bool {
+        std::mem::replace(&mut self.is_in_deployment, is_member) != is_member
     }
 
     pub(crate) fn send_settings(&self, config: &Config, out: &mut Out) {
@@ -52,7 +52,7 @@ impl ProxyFeed {
         };
         let own = target(me);
         let is_unique = topology.nodes.iter().filter(|node| target(node) == own).count() == 1;
-        let deployment = self.shares_settings.then(|| DeploymentMap {
+        let deployment = self.is_in_deployment.then(|| DeploymentMap {
             shards: shard_routes(topology, target),
             forwards_passwords: !is_own_user(config, DEFAULT_USER),
         });

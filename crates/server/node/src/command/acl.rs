@@ -58,7 +58,7 @@ impl Node {
         let completion = self.acl.files.advance(&mut acl, out);
         let Some(completion) = completion else { return };
         let is_loaded = completion.has_loaded();
-        let is_shared = is_loaded && self.shares_settings(now) && !self.is_on_its_own();
+        let is_shared = is_loaded && self.has_deployment_settings() && !self.is_on_its_own();
         let changed =
             if is_shared { self.shared.changed_by_load(&self.config, &acl) } else { Vec::new() };
         if completion.is_ok() {

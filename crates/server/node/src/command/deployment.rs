@@ -37,6 +37,10 @@ impl Node {
         }
         session.modes.is_observer = true;
         let words = self.manager.pollers.take_option(words, cx.now.mono);
+        // Without a report, that manager cannot send orders either.
+        if Announcement::is_from_older_release(words) {
+            return reply.error(&format!("ERR The manager {}", wire::release::TOO_OLD));
+        }
         if words == [HOLD_POPS.as_bytes()] {
             self.hold_pops(cx.now.mono, cx.out);
         }

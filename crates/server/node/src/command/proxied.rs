@@ -14,8 +14,8 @@ use wire::reply::Reply;
 use wire::resumable;
 
 const SYNTAX: &str = "ERR syntax error";
-const NOT_SHARED: &str = "ERR This server shares no settings. It is in no deployment, or a member \
-    runs an earlier release";
+const NOT_SHARED: &str = "ERR This server shares no settings. It is in no deployment, or has not \
+    finished joining it";
 const IN_TRANSACTION: &str = "ERR The settings of a deployment cannot change inside a transaction";
 const LOAD_IS_LOCAL: &str = "ERR ACL LOAD reads the file of one server. Send it to that server's \
     client port";
@@ -165,7 +165,6 @@ impl Node {
             primary: primary.as_ref().map(parts),
             members: self.peer_reports().map(|(address, _)| parts(address)).collect(),
             term: term.unwrap_or(0),
-            shares_scripts: self.shares_settings(cx.now),
         };
         route.write(&mut Reply::new(cx.buffer, session.protocol));
         Ok(())
@@ -243,7 +242,7 @@ impl Node {
                     Err(error) => reply.error(&error),
                 }
             }
-            (b"drop", _) if !self.shares_settings(cx.now) => return Err(NOT_SHARED),
+            (b"drop", _) if !self.has_deployment_settings() => return Err(NOT_SHARED),
             (b"drop", names) => self.begin_edit(Edit::of_drop(names).ok_or(SYNTAX)?, session, cx),
             _ => {
                 return Err("ERR DEPLOYMENT SETTINGS takes LIST, DROP DIRECTIVE name ..., \
@@ -271,10 +270,10 @@ impl Node {
         }
         let edit = match id {
             // A cluster's proxy sends these to one node only, and relies on shared settings.
-            _ if !self.shares_settings(cx.now) && session.modes.is_relayed => {
+            _ if !self.has_deployment_settings() && session.modes.is_relayed => {
                 Err(NOT_SHARED.into())
             }
-            _ if !self.shares_settings(cx.now) => return false,
+            _ if !self.has_deployment_settings() => return false,
             // Every change has been saved before its reply.
             AclSave => {
                 Reply::new(cx.buffer, session.protocol).ok();

@@ -30,7 +30,7 @@ pub(super) enum ApplyError {
 
 impl Node {
     /// The command that a name in the replication stream or the AOF stands for. Like Redis, a
-    /// primary writes a renamed command under its new name; earlier releases used the usual one.
+    /// primary writes a renamed command under its new name; an AOF of 0.1 has the usual one.
     pub(super) fn command_in_stream(&mut self, name: &[u8]) -> Option<&'static Command> {
         let renamed = self.stream.take_rename(name).map(command::get);
         renamed

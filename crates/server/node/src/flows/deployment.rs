@@ -307,7 +307,7 @@ impl Node {
             self.event_log.record(Entry::new("deployment-step", now).with("step", step));
             self.save_history(now, out);
         }
-        self.begin_settings_after_upgrade(&own, &cluster, now);
+        self.begin_missing_settings(&own, &cluster, now);
         self.advance_changes(&own, &cluster, now, out);
         self.verify_sessions(now);
         self.save_trust_code(now, out);
@@ -318,7 +318,7 @@ impl Node {
             self.exempt_older_peers(&own, out);
             self.send_bus_access(out);
             self.introduce_members(&own, out);
-            self.update_proxy_deployment(now, out);
+            self.update_proxy_deployment(out);
         } else {
             self.advance_replica_set(now, out);
         }
@@ -326,11 +326,11 @@ impl Node {
         self.update_gates();
     }
 
-    /// Tells a cluster's proxy whether the nodes share their settings.
-    fn update_proxy_deployment(&mut self, now: Now, out: &mut Out) {
-        let is_shared = self.shares_settings(now);
+    /// Tells a cluster's proxy whether this node has the settings of a deployment.
+    fn update_proxy_deployment(&mut self, out: &mut Out) {
+        let has_settings = self.has_deployment_settings();
         if let Some(clustering) = &mut self.clustering {
-            clustering.set_shares_settings(is_shared, &self.config, out);
+            clustering.set_in_deployment(has_settings, &self.config, out);
         }
     }
 
@@ -374,6 +374,7 @@ impl Node {
         nodes.filter(|(node, _)| !node.myself && !node.handshake).map(describe).collect()
     }
 
+    // UPGRADE(0.4): it does not authenticate on the cluster bus.
     /// Sends the control plane the peers whose release cannot authenticate on the cluster bus.
     fn exempt_older_peers(&self, own: &Report, out: &mut Out) {
         let Some(clustering) = &self.clustering else { return };

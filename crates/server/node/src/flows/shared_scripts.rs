@@ -4,7 +4,6 @@
 use crate::node::Node;
 use crate::scripting::{ScriptNote, ScriptSha};
 use authority::access::Operation;
-use machine::Now;
 use session::Session;
 use store::keyspace::SCRIPT_FIELD;
 use wire::request::encode;
@@ -71,13 +70,12 @@ impl Node {
 
     /// Sends all scripts over a new link to the target of a slot migration, and the function
     /// libraries whenever they have changed.
-    pub(super) fn export_scripts(&mut self, now: Now) {
-        let is_shared = self.shares_settings(now);
+    pub(super) fn export_scripts(&mut self) {
+        let is_member = self.is_member();
         let sender = self.slot_export.as_mut().and_then(|export| export.sender_mut());
-        let Some(sender) = sender.filter(|_| is_shared) else { return };
+        let Some(sender) = sender.filter(|_| is_member) else { return };
         sender.forward_libraries(&self.data.keyspace.functions);
-        if !sender.forwards_notes() {
-            sender.begin_notes();
+        if sender.take_need_for_scripts() {
             for note in self.scripting.notes() {
                 sender.forward_note(&note.to_text());
             }

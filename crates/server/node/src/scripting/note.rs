@@ -1,6 +1,6 @@
 //! A change of the script cache, as the replication stream and snapshots carry it.
 //!
-//! In the stream it is the argument of a PING, which Redis and earlier releases ignore.
+//! In the stream it is the argument of a PING, which Redis ignores.
 
 use super::ScriptSha;
 use wire::words;

@@ -83,8 +83,8 @@ pub(crate) struct Sender {
     /// While writers are throttled, the bytes that they may still add: half of what is
     /// acknowledged.
     credit: Option<i64>,
-    /// The target gets the scripts too. One of an earlier release would refuse them.
-    forwards_notes: bool,
+    /// The target has not been sent the script cache.
+    needs_scripts: bool,
     /// The function libraries that the target has been sent, if any.
     sent_libraries: Option<functions::Version>,
 }
@@ -107,7 +107,7 @@ impl Sender {
             in_flight_bytes: 0,
             largest: 0,
             credit: None,
-            forwards_notes: false,
+            needs_scripts: true,
             sent_libraries: None,
         }
     }
@@ -243,12 +243,9 @@ impl Sender {
         }
     }
 
-    pub(crate) fn forwards_notes(&self) -> bool {
-        self.forwards_notes
-    }
-
-    pub(crate) fn begin_notes(&mut self) {
-        self.forwards_notes = true;
+    /// Whether the caller has to forward the whole script cache. True once for each link.
+    pub(crate) fn take_need_for_scripts(&mut self) -> bool {
+        std::mem::take(&mut self.needs_scripts)
     }
 
     /// Sends the function libraries, unless the target has been sent the same.
@@ -263,7 +260,7 @@ impl Sender {
 
     /// Forwards a note about a script.
     pub(crate) fn forward_note(&mut self, note: &str) {
-        if self.forwards_notes && self.stage < Stage::Ended {
+        if self.stage < Stage::Ended {
             self.insert(self.queue.len(), 0, &[b"PING", note.as_bytes()]);
         }
     }

@@ -19,6 +19,7 @@ mod full_sync;
 mod functions;
 mod lossless;
 mod migrate;
+mod older_releases;
 mod private_addresses;
 mod pubsub_and_tracking;
 mod random_faults;

@@ -195,9 +195,22 @@ fn explain(error: &str) -> String {
         "requires a password. Set REDISCLI_AUTH, or use --pass and --user".into()
     } else if error.starts_with("WRONGPASS") {
         format!("answers: {error} Restart this proxy with a current password in REDISCLI_AUTH")
+    } else if error.starts_with("ERR unknown subcommand") {
+        wire::release::TOO_OLD.into()
     } else if error.starts_with("ERR unknown") || error.contains("in no deployment") {
-        "is in no deployment, or runs release 0.3. Use --cluster or --sentinel for it".into()
+        "is in no deployment. Use --cluster or --sentinel for it".into()
     } else {
         format!("answers: {error}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deployment_without_the_subcommand_has_to_be_upgraded() {
+        assert_eq!(explain("ERR unknown subcommand 'ROUTE'"), wire::release::TOO_OLD);
+        assert!(explain("ERR unknown command 'DEPLOYMENT'").starts_with("is in no deployment"));
     }
 }

@@ -127,15 +127,6 @@ fn a_blocked_pop_waits_for_the_rest_of_its_timeout() {
 }
 
 #[test]
-fn a_node_of_an_earlier_release_is_asked_for_a_log_once() {
-    let mut rig = Rig::deployment();
-    let client = rig.client();
-    rig.answers(1, "DEPLOYMENT REPLIES OPEN", "-ERR unknown subcommand 'REPLIES'");
-    assert_eq!([rig.ask(&client, "INCR a"), rig.ask(&client, "INCR a")], ["1", "1"]);
-    assert_eq!(rig.heard(1, "DEPLOYMENT") + rig.heard(1, "holdfast"), 1);
-}
-
-#[test]
 fn a_node_that_is_the_primary_again_gets_a_new_log() {
     let (mut rig, client) = logging(&[]);
     for owner in [2, 1] {

@@ -131,10 +131,8 @@ impl Node {
         }
         if port != 0 {
             let read_port = self.config.cluster.ports.proxy_read;
-            let (replica, tls) = (self.nearest_replica(now.mono), self.route_tls(uses_tls, now));
-            let shares_scripts = self.shares_settings(now);
-            self.proxy_route
-                .describe(ReplicaSetRoute { read_port, replica, tls, shares_scripts }, out);
+            let (replica, tls) = (self.nearest_replica(now.mono), self.route_tls(uses_tls));
+            self.proxy_route.describe(ReplicaSetRoute { read_port, replica, tls }, out);
         }
         let name = &self.config.deployment.name;
         let private_only = self.config.admission.is_private_only();
@@ -147,11 +145,9 @@ impl Node {
         }
     }
 
-    fn route_tls(&self, uses_tls: bool, now: Now) -> RouteTls {
+    fn route_tls(&self, uses_tls: bool) -> RouteTls {
         if !uses_tls {
             RouteTls::Off
-        } else if !self.shares_settings(now) {
-            RouteTls::Forward
         } else if self.config.admission.certificate_user == CertificateUser::Off {
             RouteTls::Decrypt
         } else {
@@ -169,7 +165,7 @@ impl Node {
         let (host, zone) = (&self.config.deployment.host, &self.config.cluster.announce.zone);
         let replicas = self.peer_reports().filter(|(address, peer)| {
             let is_fit = peer.is_in_sync && peer.is_linked && peer.sickness.is_none();
-            peer.is_replica && is_fit && peer.settings.is_some() && **address != own
+            peer.is_replica && is_fit && **address != own
         });
         let distance = |(address, peer): &(&Address, &Report)| {
             let is_same_host =

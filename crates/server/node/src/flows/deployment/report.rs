@@ -77,7 +77,6 @@ impl Node {
             has_records: self.witness.has_replicated_shard(),
             balanced_for: membership.map_or(0, |membership| membership.balanced_for),
             may_be_superseded: self.manager.may_be_superseded(),
-            has_older_peers: self.has_older_peers(),
             authenticates_bus: true,
             pollers: self.unknown_pollers(now.mono),
             has_silent_replica: self.has_silent_replica(now.mono),
@@ -242,7 +241,7 @@ impl Node {
         if let Some(peer) = self.manager.rejected_by() {
             field("deployment_rejected_by", peer);
         }
-        if self.shares_settings(now) {
+        if self.has_deployment_settings() {
             self.settings_fields(field);
         }
         // A cluster lists its nodes in CLUSTER NODES.

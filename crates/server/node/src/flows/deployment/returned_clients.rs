@@ -38,7 +38,7 @@ impl Node {
     pub(crate) fn return_proxy_clients(&mut self, now: Now, out: &mut Out) {
         // Stored requests have their usual names, and any client may have a cursor.
         let is_possible = self.config.admission.renames.is_empty()
-            && self.shares_settings(now)
+            && self.has_deployment_settings()
             && self.has_shared_hash_seed();
         if !self.failover.is_on() || !is_possible {
             return;

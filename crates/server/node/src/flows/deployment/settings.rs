@@ -12,14 +12,10 @@ use session::{Awaited, gate};
 const MAX_EVENTS: usize = 20;
 
 impl Node {
-    /// Whether commands on a proxy port apply to the whole deployment. They do not while a member
-    /// is of a release that would ignore them.
-    pub(crate) fn shares_settings(&self, now: Now) -> bool {
-        let is_older = |manager: &Report| manager.settings.is_none() || manager.has_older_peers;
-        self.is_member()
-            && self.shared.get().hash_seed().is_some()
-            && !self.has_older_peers()
-            && !self.manager.announced(now.mono).is_some_and(is_older)
+    /// Whether this server has the settings of its deployment, so that it can change them. A new
+    /// member gets them with its first exchange.
+    pub(crate) fn has_deployment_settings(&self) -> bool {
+        self.is_member() && self.shared.get().hash_seed().is_some()
     }
 
     /// Whether a change on the client port stays on this server. An operator who repairs a server
@@ -28,23 +24,17 @@ impl Node {
         self.verification.is_trusted() || self.is_own_witness()
     }
 
-    /// See [`Report::has_older_peers`].
-    pub(super) fn has_older_peers(&self) -> bool {
-        let mut peers = self.manager.reports().map(|(_, peer)| peer);
-        peers.any(|peer| peer.settings.is_none() && peer.name == self.config.deployment.name)
-    }
-
     /// Creates the first version of the settings, with this server's hash seed.
     pub(crate) fn begin_settings(&mut self) {
-        if self.shared.get().hash_seed().is_none() && !self.has_older_peers() {
+        if self.shared.get().hash_seed().is_none() {
             let (seed, nonce) = (self.hash_seed().to_owned(), self.random.number());
             self.shared.change(|settings| settings.begin(seed, nonce));
             self.manager.wake();
         }
     }
 
-    /// Begins the settings of a deployment that an earlier release has founded.
-    pub(super) fn begin_settings_after_upgrade(
+    /// Begins the settings if no member has any, as in directories that release 0.3 has written.
+    pub(super) fn begin_missing_settings(
         &mut self,
         own: &Report,
         cluster: &[ClusterNode],
@@ -133,7 +123,7 @@ impl Node {
         let peers = self.manager.reports().map(|(_, peer)| peer);
         let is_due =
             self.user_handover.is_due(own, self.manager.announced(now.mono), peers, now.mono);
-        if is_due && self.shares_settings(now) {
+        if is_due && self.has_deployment_settings() {
             let text = "Sharing this server's users as settings, because the files of \
                         another server have none";
             out.log(Level::Notice, format_args!("{text}"));

@@ -35,7 +35,7 @@ impl Node {
             self.start_export(topology, now, out);
         }
         if self.slot_export.is_some() {
-            self.export_scripts(now);
+            self.export_scripts();
         }
         let Some(mut export) = self.slot_export.take() else { return };
         let result = match export.phase() {

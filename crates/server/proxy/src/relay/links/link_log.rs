@@ -90,7 +90,6 @@ impl LinkLog {
             Some(id) => {
                 State::Open(OpenLog { id, received: 0, acknowledged: 0, logs_reads: false })
             }
-            None if reply.starts_with(b"-ERR unknown") => State::Unsupported,
             None => State::Absent,
         };
     }
