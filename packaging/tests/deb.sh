@@ -114,10 +114,6 @@ systemctl enable --quiet --now "${nodes[@]}"
 holdfast cluster create --replicas 1 --yes "${ports[@]/#/127.0.0.1:}" >/dev/null
 wait_for_cluster
 populate 7000
-# The old binary is packaged with the current units, but the proxy of 0.2.0 does not notify systemd.
-mkdir /run/systemd/system/holdfast-proxy.service.d
-printf '[Service]\nType=exec\n' >/run/systemd/system/holdfast-proxy.service.d/old.conf
-systemctl daemon-reload
 systemctl start holdfast-proxy
 eventually check_data 7379
 systemctl reload holdfast-proxy
@@ -166,8 +162,6 @@ for port in "${ports[@]}"; do
   systemctl restart "holdfast-server@$port"
   wait_for_cluster
 done
-rm -r /run/systemd/system/holdfast-proxy.service.d
-systemctl daemon-reload
 systemctl restart "${others[@]}"
 for unit in "${nodes[@]}" "${others[@]}"; do runs_installed_binary "$unit"; done
 check_data 7000

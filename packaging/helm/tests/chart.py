@@ -181,7 +181,7 @@ def upgrade_from_release() -> None:
 
 
 def dependency() -> None:
-    """A parent chart had one alias of the chart of 0.3, and now has two of this chart."""
+    """A parent chart has one alias of the chart of 0.3, has to go through 0.4, and ends with two of this chart."""
     with tempfile.TemporaryDirectory() as parent:
 
         def depend_on(chart: str, *aliases: str) -> None:
@@ -196,8 +196,12 @@ def dependency() -> None:
         depend_on(f"{sys.argv[1]}/old-chart", "cache")
         with installed(first):
             depend_on(CHART, "cache", "jobs")
-            assert "nameOverride" in attempt(*first.command(second.values)).stderr
-            values = f"{second.values},cache.image.tag=,cache.nameOverride=holdfast,jobs.nameOverride=jobs"
+            assert "to 0.4.0 first" in attempt(*first.command(second.values)).stderr
+            depend_on(f"{sys.argv[1]}/previous-chart", "cache")
+            first.apply("cache.nameOverride=holdfast")
+            first.settle()
+            depend_on(CHART, "cache", "jobs")
+            values = f"{second.values},cache.image.tag="
             go_through(first, [("a second alias", PLANNED, lambda it: it.apply(values))])
             second.settle()
             assert second.connect().dbsize() == 0

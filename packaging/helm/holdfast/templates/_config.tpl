@@ -1,4 +1,4 @@
-{{/* It repeats the safe defaults, because image.tag may still name a release that lacks them. */}}
+{{/* UPGRADE(0.4): this repeats the safe defaults, because image.tag may still name that release, which lacks them. */}}
 {{- define "holdfast.config" -}}
 deployment-name {{ include "holdfast.name" . }}
 deployment-peers {{ include "holdfast.peers" . }}

@@ -62,7 +62,7 @@ containers:
   - name: {{ first $command }}
     {{- include "holdfast.container" $root | nindent 4 }}
     {{- if eq (first $command) "scale" }}
-    # The servers of release 0.4 have no holdfast-admin, and their default user is an administrator.
+    # UPGRADE(0.4): its servers have no holdfast-admin, and their default user is an administrator.
     command: [sh, -c, 'holdfast "$@" --user holdfast-admin || REDISCLI_AUTH=$PASSWORD exec holdfast "$@"', sh]
     {{- else }}
     command: [holdfast]

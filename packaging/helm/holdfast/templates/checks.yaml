@@ -2,9 +2,24 @@
 {{- $name := include "holdfast.name" . }}
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 
-{{- /* The chart of release 0.3 has its configuration in a ConfigMap. */}}
+{{- $existing := list $live }}
+{{- if and .Release.IsUpgrade (not $live) }}
+{{- $existing = (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- end }}
+{{- range compact ($existing | default list) }}
+{{- $labels := .spec.selector.matchLabels | default dict }}
+{{- if eq (get $labels "app.kubernetes.io/instance") $.Release.Name }}
+  {{- $chart := dig "metadata" "annotations" "holdfast/chart" "" . }}
+  {{- if and (not $chart) (eq (get $labels "app.kubernetes.io/name") "holdfast") }}
+    {{- fail (printf "%s is from a chart older than 0.4.0. Upgrade it to 0.4.0 first" .metadata.name) }}
+  {{- else if and (not $live) (eq $chart $.Chart.Name) }}
+    {{- /* Under another name, new pods with empty volumes would replace the servers. */}}
+    {{- fail (printf "nameOverride, fullnameOverride: the data is in %s, and an upgrade cannot rename that to %s" .metadata.name $name) }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
 {{- $config := dig "spec" "template" "metadata" "annotations" "holdfast/config" "" $live }}
-{{- $config = $config | default (lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "holdfast.conf" "") }}
 {{- if and $config (ne (contains "\ncluster-enabled yes" $config) (gt (int .Values.shards) 1)) }}
 {{- fail "shards: a release cannot change between a replica set (1) and a cluster. Install a second release, and copy the data" }}
 {{- end }}
@@ -13,23 +28,6 @@
 {{- $size := .spec.resources.requests.storage }}
 {{- if and $.Values.persistence.enabled (ne (include "holdfast.bytes" $size) (include "holdfast.bytes" $.Values.persistence.size)) }}
 {{- fail (printf "persistence.size: the StatefulSet has %s, and Kubernetes cannot change that in place. See 'Grow the volumes' in docs/deploy/kubernetes.md" $size) }}
-{{- end }}
-{{- end }}
-
-{{- /* Under another name, new pods with empty volumes would replace the servers. */}}
-{{- if and .Release.IsUpgrade (not $live) }}
-{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
-{{- $labels := .spec.selector.matchLabels | default dict }}
-{{- if eq (get $labels "app.kubernetes.io/instance") $.Release.Name }}
-  {{- $chart := dig "metadata" "annotations" "holdfast/chart" "" . }}
-  {{- /* The chart of release 0.3 has no such annotation, and ignores an alias. */}}
-  {{- $isFormer := and (not $chart) (eq (get $labels "app.kubernetes.io/name") "holdfast") }}
-  {{- if or (eq $chart $.Chart.Name) (and $isFormer (eq $.Chart.Name "holdfast")) }}
-    {{- fail (printf "nameOverride, fullnameOverride: the data is in %s, and an upgrade cannot rename that to %s" .metadata.name $name) }}
-  {{- else if and $isFormer (not $.Values.nameOverride) (not $.Values.fullnameOverride) }}
-    {{- fail (printf "%s.nameOverride: set it to holdfast to keep the servers and the data of %s, or to %s for new servers" $.Chart.Name .metadata.name (lower $.Chart.Name)) }}
-  {{- end }}
-{{- end }}
 {{- end }}
 {{- end }}
 
