@@ -13,6 +13,7 @@ mod ratchet;
 mod size;
 mod source;
 mod unimplemented_commands;
+mod upgrade_markers;
 
 use std::process::Command;
 
@@ -57,6 +58,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut findings = dependencies::check()?;
     for source in &sources {
         banned_words::check(source, &mut findings);
+        upgrade_markers::check(source, &mut findings);
         if source.path.ends_with(".rs") {
             module_docs::check(source, &mut findings);
             size::check(source, &mut findings);
