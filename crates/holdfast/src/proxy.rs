@@ -5,6 +5,7 @@ pub(crate) mod embedded;
 pub(crate) mod forwarding;
 mod lifecycle;
 pub(crate) mod nutcracker;
+pub(crate) mod starter;
 mod tls;
 
 use crate::addresses::resolve_host;

@@ -19,6 +19,7 @@ pub(crate) use settings::read_text;
 
 use crate::metrics_port;
 use crate::process::{self, PidFile, path_of};
+use crate::proxy::starter::Starter;
 use crate::proxy::{embedded, forwarding};
 use data_files::DataFiles;
 use driver::affinity::{self, Group};
@@ -125,6 +126,7 @@ fn is_called_as_redis() -> bool {
 }
 
 /// Creates log sinks for the log file or standard output, plus syslog if enabled.
+#[derive(Clone)]
 pub(crate) struct Logs {
     process: config::Process,
     style: LogStyle,
@@ -261,7 +263,9 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let startup_file = declaration::startup_file(&config);
     let _pid_file = PidFile::write(&config).inspect_err(warn);
     let files = adjust_open_files_limit(&mut config, &mut log()?)?;
-    let proxy_files = embedded::reserve_files(&mut config, &mut log()?)?;
+    let has_proxy = embedded::is_configured(&config);
+    let reserve = || embedded::reserve_files(&mut config, &mut log()?);
+    let proxy_files = has_proxy.then(reserve).transpose()?;
     // Otherwise the kernel grows the descriptor table later, which stalls clients.
     let _ = driver::preallocate_fd_table(files + proxy_files.unwrap_or(0));
     let (secret, seed) = (random_bytes()?, u64::from_le_bytes(random_bytes()?));
@@ -278,14 +282,15 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         return Ok(1);
     }
     let keepalive = config.clients.keepalive;
-    let (shared, proxy_log) = ((post.clone(), tls.clone()), log()?);
-    let proxy = proxy_files.map(|files| embedded::start(&config, files, shared, proxy_log));
+    let starter = Starter::new(&post, &tls, &logs);
+    let proxy = proxy_files.map(|files| starter.start(&config, files));
     let proxy = proxy.transpose().inspect_err(warn)?;
     let node = Node::new(Setup { config, secret, run_id, control: cluster_bus::CONTROL, proxy })
         .with_settings(settings)
         .with_certificates(certificates)
         .with_startup_file(startup_file)
         .with_hostname(&rustix::system::uname().nodename().to_string_lossy())
+        .with_proxy_starter(starter.on_demand())
         .with_lease_keeper(lease_keeper::prepare(&post, tls.clone(), log()?));
     let supervisor = supervisor::Supervisor::new(&logs.process.system.supervised).loading();
     let options = Options {
@@ -299,7 +304,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let status = driver.run()?;
     supervisor.stopping();
     data.mark_exiting();
-    if let Some(proxy) = proxy {
+    if let Some(proxy) = starter.proxy() {
         forwarding::close_clients(proxy, &post);
     }
     driver::shutdown_sockets();

@@ -14,15 +14,14 @@ use std::thread;
 /// The proxy's in-process address.
 const PROXY: Address = Address(2);
 
+/// Whether a server with this configuration has a proxy.
+pub(crate) fn is_configured(config: &Config) -> bool {
+    config.cluster.ports.proxy != 0 && (config.cluster.enabled || config.is_declared())
+}
+
 /// Splits the file descriptors between the node and its proxy, so that neither can starve the
-/// other. Returns the proxy's share; `None` if the node has no proxy.
-pub(crate) fn reserve_files(
-    config: &mut Config,
-    log: &mut LogSink,
-) -> std::io::Result<Option<u64>> {
-    if config.cluster.ports.proxy == 0 || !config.cluster.enabled && !config.is_declared() {
-        return Ok(None);
-    }
+/// other. Returns the proxy's share.
+pub(crate) fn reserve_files(config: &mut Config, log: &mut LogSink) -> std::io::Result<u64> {
     // A blocked or subscribed client of the proxy takes two.
     let clients = u64::from(config.admission.max_clients);
     let available = available_files(3 * clients)?;
@@ -37,11 +36,11 @@ pub(crate) fn reserve_files(
         );
         log(Level::Warning, &text);
     }
-    Ok(Some(share))
+    Ok(share)
 }
 
 /// Starts the proxy with a budget of `files` descriptors and returns its in-process address.
-pub(crate) fn start(
+pub(super) fn start(
     config: &Config,
     files: u64,
     (post, tls): (Mailboxes, TlsContext),

@@ -123,6 +123,10 @@ impl ClusterState {
         }
     }
 
+    pub(crate) fn set_proxy(&mut self, proxy: Address) {
+        self.proxy = Some(ProxyFeed::new(proxy));
+    }
+
     /// Sends changed settings to this node's proxy.
     pub(crate) fn send_proxy_settings(&self, config: &Config, out: &mut Out) {
         if let Some(proxy) = &self.proxy {

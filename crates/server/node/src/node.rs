@@ -18,6 +18,7 @@ use crate::migrate::Migrations;
 use crate::persistence::{FileIds, Persistence};
 use crate::primary::ReplicaLinks;
 use crate::proxy_route::ProxyRoute;
+use crate::proxy_start::{ProxyStart, ProxyStartResult};
 use crate::recovery::{DataFile, Recovery, SafetyCopy};
 use crate::replays::Replays;
 use crate::replica::PrimaryLink;
@@ -140,6 +141,7 @@ pub struct Node {
     pub(crate) witness: WitnessService,
     pub(crate) member: Member,
     pub(crate) proxy_route: ProxyRoute,
+    pub(crate) proxy_start: ProxyStart,
     pub(crate) reply_table: ReplyTable,
     pub(crate) retirements: Retirements,
     pub(crate) manager: Manager,
@@ -264,6 +266,7 @@ impl Node {
             reliance: None,
             provisional: VecDeque::new(),
             proxy_route: ProxyRoute::new(setup.proxy.filter(|_| !clustered)),
+            proxy_start: ProxyStart::new(setup.proxy.is_some()),
             manager: Manager::new(machine::Rng::new(seed.rotate_left(41)).next_u64()),
             clustering: clustered.then(|| ClusterState::new(setup.control, setup.proxy)),
             slot_jobs: SlotJobs::default(),
@@ -301,6 +304,13 @@ impl Node {
     #[must_use]
     pub fn with_lease_keeper(mut self, address: Address) -> Self {
         self.lossless.set_keeper(address);
+        self
+    }
+
+    /// Sets the address of the machine that handles [`StartProxy`](crate::StartProxy).
+    #[must_use]
+    pub fn with_proxy_starter(mut self, address: Address) -> Self {
+        self.proxy_start.set_starter(address);
         self
     }
 
@@ -746,6 +756,11 @@ impl Machine for Node {
             Event::Drained { conn } => self.drained(conn, now, out),
             Event::Message { message, .. } if message.is::<connector::ClientsMoved>() => {
                 self.shutdown.on_clients_moved(now.mono);
+            }
+            Event::Message { message, .. } if message.is::<ProxyStartResult>() => {
+                if let Ok(result) = message.downcast() {
+                    self.on_proxy_started(*result, out);
+                }
             }
             Event::Message { message, .. } => match message.downcast::<SetAsideFiles>() {
                 Ok(files) => self.set_aside_files = *files,

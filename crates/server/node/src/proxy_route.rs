@@ -70,6 +70,12 @@ impl ProxyRoute {
         }
     }
 
+    /// Sets a proxy that has started late, and so has been sent no route.
+    pub(crate) fn set_forwarder(&mut self, forwarder: machine::Address) {
+        self.forwarder = Some(forwarder);
+        self.route = None;
+    }
+
     pub(crate) fn primary(&self) -> Option<&Address> {
         self.primary.as_ref()
     }

@@ -109,6 +109,10 @@ impl Shutdown {
         Shutdown { proxy, ..Shutdown::default() }
     }
 
+    pub(crate) fn set_proxy(&mut self, proxy: Address) {
+        self.proxy = Some(proxy);
+    }
+
     pub(crate) fn await_departure(&mut self, exit: ShutdownOptions) {
         self.departure = Some(exit);
     }

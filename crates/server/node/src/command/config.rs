@@ -5,6 +5,7 @@ use crate::config::{Access, Change, Config, ConfigSet, Directive, Extent, find, 
 use crate::listeners::{rebind_error, rebound_directive};
 use crate::node::Node;
 use crate::persistence::DirCheckResult;
+use crate::proxy_start::ProxyStartResult;
 use crate::request::{LOADING, RequestContext};
 use crate::shared_settings::FIXED_WHILE_LOADING;
 use machine::{AnyMessage, ConnId, FileError, FileOutput, Level, Now, Out, Ticket};
@@ -36,6 +37,19 @@ impl Node {
         if let Err(why) = crate::config::cluster::check_ports(&config).and(checked) {
             let name = changes[0].0.name;
             return reply.error(&format!("{FAILED} '{name}') - {why}"));
+        }
+        match self.proxy_start.is_needed(&changes, &self.config, &config) {
+            Ok(false) => {}
+            Ok(true) if session.transaction.running.is_some() => {
+                return reply.error(&proxy_error("not possible inside a transaction"));
+            }
+            Ok(true) => {
+                return match self.proxy_start.begin(config, (session.conn, changes), cx.out) {
+                    Ok(()) => session.waiting.begin(Awaited::Listeners),
+                    Err(why) => reply.error(&proxy_error(why)),
+                };
+            }
+            Err(why) => return reply.error(&proxy_error(why)),
         }
         let is_mode = |name: &&str| matches!(*name, "lossless" | "lossless-witnesses");
         let Some(name) = changes.iter().map(|(directive, _)| directive.name).find(is_mode) else {
@@ -202,6 +216,26 @@ impl Node {
         self.continue_config_set(conn, Awaited::Listeners, result, out);
     }
 
+    /// Completes or fails the CONFIG SET that has asked for a proxy.
+    pub(crate) fn on_proxy_started(&mut self, result: ProxyStartResult, out: &mut Out) {
+        let Some((conn, changes)) = self.proxy_start.finish(&result) else { return };
+        let outcome = result.map(|proxy| {
+            self.shutdown.set_proxy(proxy.address);
+            match &mut self.clustering {
+                Some(clustering) => clustering.set_proxy(proxy.address),
+                None => self.proxy_route.set_forwarder(proxy.address),
+            }
+            let mut config = self.config.with(&changes);
+            config.admission.max_clients = proxy.max_clients;
+            config.clients.possible = proxy.client_files;
+            self.apply_config(config, out);
+            self.manager.wake();
+            None
+        });
+        let outcome = outcome.map_err(|why| proxy_error(&why));
+        self.continue_config_set(conn, Awaited::Listeners, outcome, out);
+    }
+
     /// Reloads the TLS files when that is due.
     pub(crate) fn refresh_certificates(&mut self, now: Now, out: &mut Out) {
         let tls = &self.config.tls;
@@ -333,6 +367,10 @@ impl Node {
 /// The first TLS directive among the changes.
 fn tls_directive(changes: &[Change]) -> Option<&'static str> {
     changes.iter().map(|(directive, _)| directive.name).find(|name| name.starts_with("tls-"))
+}
+
+fn proxy_error(why: &str) -> String {
+    format!("{FAILED} 'proxy-port') - {}", wire::words::one_line(why))
 }
 
 fn tls_error(changes: &[Change]) -> String {

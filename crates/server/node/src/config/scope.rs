@@ -12,6 +12,7 @@ const LOCAL: [(&str, &[&str]); 5] = [
             "bind-",
             "port",
             "metrics-port",
+            "proxy-port",
             "cluster-announce-",
             "replica-announce-",
             "tls-",

@@ -37,7 +37,7 @@ impl Node {
             failover: _, recovery: _, rescue: _, command_logs: _,
             slot_stats: _, event_log: _, slot_jobs: _, slot_markers: _, slot_export: _,
             slot_claims: _, role: _, manager: _, member: _, shared: _, provisional: _, reliance: _,
-            trust_code: _, set_aside_files: _, user_handover: _,
+            trust_code: _, set_aside_files: _, user_handover: _, proxy_start,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -75,6 +75,7 @@ impl Node {
             *client = ConnId(u32::MAX);
         }
         oom.forget(conn);
+        proxy_start.forget(conn);
         lossless.forget_client(conn);
         held.forget(conn);
         witness.closed(conn, why);
@@ -105,6 +106,7 @@ impl Node {
             rewriting: _, oom: _, file_ids: _, rescue: _, slot_stats: _,
             acl: _, witness: _, slot_jobs: _, slot_markers: _, role: _, replays: _,
             shared: _, provisional: _, reliance: _, trust_code: _, set_aside_files: _,
+            proxy_start: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         let deadlines = [

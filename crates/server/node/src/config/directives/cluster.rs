@@ -85,6 +85,5 @@ pub(super) const ROWS: &[Directive] = &[
         slot!(cluster.require_full_coverage),
     ),
     supported("proxy-port", Kind::Int(0, 65535), "0", slot!(cluster.ports.proxy))
-        .fixed()
         .or("cluster-proxy-port"),
 ];
