@@ -239,6 +239,7 @@ fn check(config: &Config) -> Result<(), &'static str> {
 fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     working_directory::check(&config)?;
     enter_data_dir(&mut config)?;
+    let is_resumed = declaration::resume(&mut config)?;
     let mut capacity = driver::memory_capacity();
     capacity.host /= config.servers_per_host();
     config.set_usable_memory(capacity.usable());
@@ -251,6 +252,9 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
             log(Level::Warning, why);
         }
     };
+    if is_resumed {
+        warn(&declaration::resumption_warning(&config));
+    }
     acl_file::load(&mut config).inspect_err(warn)?;
     check(&config).map_err(String::from).inspect_err(warn)?;
     let (tls, certificates) = tls::load(&config).inspect_err(warn)?;

@@ -1,4 +1,5 @@
-//! Compares the directives with the files of a deployment's member, before the server changes any.
+//! Compares the directives with the files of a deployment's member, before the server changes any,
+//! and restores the directives that only those files have.
 
 use lossless::{State, StateFile};
 use node::config::Config;
@@ -30,13 +31,49 @@ pub(super) enum Conflict {
          holdfast mirror."
     )]
     ToReplicaSet(String),
+    #[error(
+        "The state file of lossless mode has the invalid directive '{0}'. Nothing was changed. Add \
+         the deployment-* directives of the other servers to this server's configuration."
+    )]
+    Remembered(String),
+}
+
+/// The state file in the working directory. The node reads it too, and exits with the cause if it
+/// cannot.
+fn read_state(config: &Config) -> Option<State> {
+    State::parse(fs::read(StateFile::file_name(config.main_port())).ok()?).ok()
+}
+
+/// Gives a member the directives that it got from CONFIG SET, unless its configuration has any.
+/// That configuration may be a command line or a read-only file. Returns whether it has done so.
+pub(super) fn resume(config: &mut Config) -> Result<bool, Conflict> {
+    if config.is_declared() {
+        return Ok(false);
+    }
+    let membership = read_state(config).and_then(|state| state.membership);
+    let Some(membership) = membership.filter(|member| !member.directives.is_empty()) else {
+        return Ok(false);
+    };
+    config.deployment.name = membership.name;
+    config.deployment.is_remembered = true;
+    for line in membership.directives {
+        config.apply_remembered(&line).map_err(|_| Conflict::Remembered(line))?;
+    }
+    Ok(true)
+}
+
+pub(super) fn resumption_warning(config: &Config) -> String {
+    format!(
+        "This server is a member of the deployment '{}', but its configuration lacks the \
+         deployment-* directives. Using those that CONFIG SET has given it. Add them to the \
+         configuration, or the server leaves the deployment if it loses its directory",
+        config.deployment.name
+    )
 }
 
 /// Checks that the server may use the state file in the working directory.
 pub(super) fn check(config: &Config) -> Result<(), Conflict> {
-    // The node reads the file too, and exits with the cause if it cannot.
-    let Ok(bytes) = fs::read(StateFile::file_name(config.main_port())) else { return Ok(()) };
-    let Ok(state) = State::parse(bytes) else { return Ok(()) };
+    let Some(state) = read_state(config) else { return Ok(()) };
     let Some(membership) = &state.membership else { return Ok(()) };
     let name = membership.name.clone();
     let has_nodes_file = stamp(&config.cluster.config_file).is_some_and(|file| file.len > 0);

@@ -68,6 +68,23 @@ fn a_state_file_may_record_recoveries() {
     }
 }
 
+/// As the commit "node: Remember a declaration that came from CONFIG SET" writes it.
+#[test]
+fn a_state_file_may_keep_the_directives_of_its_deployment() {
+    let text = format!(
+        "# State of lossless mode. Never restore it from a backup.\n\
+         #> deployment-peers a:1 b:1 c:1\n#> proxy-port 6380\n\
+         deployment 00000000000000dd shop {} 3\n",
+        "a".repeat(40)
+    );
+    for variant in variants(&text) {
+        let state = State::parse(&variant).unwrap();
+        assert_eq!(state.to_string(), text);
+        let directives = state.membership.unwrap().directives;
+        assert_eq!(directives, ["deployment-peers a:1 b:1 c:1", "proxy-port 6380"]);
+    }
+}
+
 #[test]
 fn the_first_witness_file_is_read() {
     let text = format!(

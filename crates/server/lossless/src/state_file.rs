@@ -9,6 +9,10 @@ use authority::mode::Supersession;
 use machine::{FileError, FileId, FileOutput, Instant, Out, Ticket};
 use std::fmt;
 
+/// Begins a line with one of [`Membership::directives`]. After a rollback, release 0.4.0 takes the
+/// line for a comment, whereas an unknown keyword would make it set the server's data aside.
+const DIRECTIVE: &str = "#>";
+
 /// The content of the file.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct State {
@@ -42,6 +46,8 @@ pub struct Membership {
     pub balanced_for: u16,
     /// The IDs that the deployment had in earlier generations.
     pub former_ids: Vec<DeploymentId>,
+    /// The `deployment-*` directives, if the server's configuration may lack them.
+    pub directives: Vec<String>,
 }
 
 impl Membership {
@@ -56,6 +62,7 @@ impl Membership {
             node: is_node_id.then(|| node.to_ascii_lowercase())?,
             balanced_for: shards.parse().ok()?,
             former_ids: Vec::new(),
+            directives: Vec::new(),
         })
     }
 }
@@ -142,6 +149,12 @@ impl State {
         for entry in entries::read(content.as_ref())? {
             state.parse_line(&entry.keyword, &entry.rest).ok_or_else(|| entry.invalid())?;
         }
+        if let Some(membership) = &mut state.membership {
+            let text = String::from_utf8_lossy(content.as_ref());
+            let lines = text.split(['\r', '\n']).filter_map(|line| line.strip_prefix(DIRECTIVE));
+            let single_spaced = |line: &str| Vec::from_iter(line.split_whitespace()).join(" ");
+            membership.directives = lines.map(single_spaced).collect();
+        }
         Ok(state)
     }
 
@@ -174,7 +187,10 @@ impl fmt::Display for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "# State of lossless mode. Never restore it from a backup.")?;
         if let Some(membership) = &self.membership {
-            let Membership { deployment, name, node, balanced_for, former_ids } = membership;
+            let Membership { deployment, name, node, balanced_for, former_ids, directives } =
+                membership;
+            // These lines have no checksum, so a line that has one must follow them.
+            directives.iter().try_for_each(|line| writeln!(f, "{DIRECTIVE} {line}"))?;
             writeln!(f, "deployment {deployment} {name} {node} {balanced_for}")?;
             former_ids.iter().try_for_each(|id| writeln!(f, "{LATER}former-id {id}"))?;
         }

@@ -93,10 +93,14 @@ impl Node {
             _ if self.shutdown.is_in_progress() => Err("ERR This server is shutting down"),
             _ if self.is_superseded() => Err("ERR This server has been superseded"),
             Some(Order::Join { deployment, is_founder, balanced_for, witnesses }) => {
-                let (name, node) =
-                    (self.config.deployment.name.clone(), self.member.id().to_string());
-                let former_ids = Vec::new();
-                let membership = Membership { deployment, name, node, balanced_for, former_ids };
+                let membership = Membership {
+                    deployment,
+                    name: self.config.deployment.name.clone(),
+                    node: self.member.id().to_string(),
+                    balanced_for,
+                    former_ids: Vec::new(),
+                    directives: self.config.remembered_directives(),
+                };
                 self.join(membership, is_founder, cx.out).map(|()| self.use_witnesses(witnesses))
             }
             _ if !self.is_member() => Err("ERR This server has not joined"),

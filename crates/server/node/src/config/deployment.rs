@@ -1,7 +1,7 @@
 //! The `deployment-*` directives.
 
 use super::kind::one;
-use super::{Config, ConfigError};
+use super::{Config, ConfigError, find};
 use ::deployment::{Declaration, Shape, check_name, parse_peers};
 use machine::Span;
 
@@ -9,6 +9,16 @@ use machine::Span;
 const RESERVED_CONNECTIONS: u64 = 64;
 /// A witness may have connections from each server's data plane, control plane and manager.
 const RESERVED_PER_SERVER: u64 = 3;
+/// The directives that the state file keeps in addition to `deployment-name`.
+const REMEMBERED: [&str; 7] = [
+    "deployment-peers",
+    "deployment-shards",
+    "deployment-replicas",
+    "deployment-replace-after",
+    "deployment-witness-only",
+    "deployment-host",
+    "proxy-port",
+];
 
 /// What the server's deployment should be.
 #[derive(Clone, Debug)]
@@ -29,6 +39,9 @@ pub struct Deployment {
     pub is_witness_only: bool,
     /// `deployment-paused`.
     pub is_paused: bool,
+    /// The directives come from CONFIG SET, so the next process may find them in no configuration.
+    /// The state file then keeps them.
+    pub is_remembered: bool,
 }
 
 impl Default for Deployment {
@@ -42,6 +55,7 @@ impl Default for Deployment {
             replace_after: 60,
             is_witness_only: false,
             is_paused: false,
+            is_remembered: false,
         }
     }
 }
@@ -94,6 +108,30 @@ impl Config {
         } else {
             Ok(())
         }
+    }
+
+    /// The lines for the state file: see [`Deployment::is_remembered`].
+    pub(crate) fn remembered_directives(&self) -> Vec<String> {
+        let line = |name: &&str| {
+            let directive = find(name).filter(|_| self.deployment.is_remembered)?;
+            let value = String::from_utf8(self.value(directive)).ok()?;
+            (value != directive.default).then(|| format!("{name} {value}"))
+        };
+        REMEMBERED.iter().filter_map(line).collect()
+    }
+
+    /// Applies such a line, unless the configuration states another value than the default.
+    ///
+    /// # Errors
+    /// The line is invalid.
+    pub fn apply_remembered(&mut self, line: &str) -> Result<(), ConfigError> {
+        let (name, value) = line.split_once(' ').unwrap_or((line, ""));
+        let directive = find(name).filter(|_| REMEMBERED.contains(&name));
+        let directive = directive.ok_or("unknown directive")?;
+        if self.value(directive) != directive.default.as_bytes() {
+            return Ok(());
+        }
+        self.set(directive, &[value.as_bytes()])
     }
 
     pub(crate) fn shape(&self) -> Shape {

@@ -105,6 +105,7 @@ impl Node {
         // The ID identifies the deployment, so its name may change.
         if let Some(membership) = self.lossless.membership_mut() {
             membership.name.clone_from(&self.config.deployment.name);
+            membership.directives = self.config.remembered_directives();
         }
         self.lossless.wake();
     }
@@ -119,6 +120,9 @@ impl Node {
         };
         if let Some(id) = NodeId::parse(node.as_bytes()) {
             self.member.set_id(id);
+        }
+        if let Some(membership) = self.lossless.membership_mut() {
+            membership.directives = self.config.remembered_directives();
         }
         self.manager.resume(now.mono, out);
         self.change_mode(ModeChange::Join { is_founder: false });

@@ -36,6 +36,8 @@ impl Node {
         for warning in config.warnings(&self.config) {
             out.log(Level::Warning, format_args!("{warning}"));
         }
+        config.deployment.is_remembered =
+            self.config.deployment.is_remembered || !self.config.is_declared();
         let old = &self.config.clients;
         config.clients.earlier_io_threads = old.earlier_io_threads.max(old.io_threads);
         let limit = config.memory.limit;
