@@ -52,6 +52,12 @@ impl Witness {
         Witness { id, shards: BTreeMap::new(), revision: 1, created: 1 }
     }
 
+    /// Becomes a new witness, whose state replaces the file.
+    pub(crate) fn reset(&mut self, id: WitnessId) {
+        let revision = self.revision + 1;
+        *self = Witness { id, shards: BTreeMap::new(), revision, created: revision };
+    }
+
     /// Restores a witness from its file.
     ///
     /// # Errors

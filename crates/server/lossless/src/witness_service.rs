@@ -9,7 +9,7 @@ use crate::record::Record;
 use crate::text_file::{Content, Submit, TextFile};
 use crate::witness::{MAX_SHARDS, Witness};
 use machine::{
-    CloseReason, ConnId, FileError, FileId, FileOutput, Instant, Level, Now, Out, Ticket,
+    CloseReason, ConnId, FileError, FileId, FileOutput, Instant, Level, Now, Out, Rng, Ticket,
 };
 
 /// Whether the arguments of a command named REPLCONF are a request to a witness.
@@ -106,6 +106,17 @@ impl WitnessService {
         if let Some((witness, file)) = self.witness.as_mut().zip(self.file.as_mut()) {
             witness.learn(record);
             file.save(witness.revision(), witness, now, out);
+        }
+    }
+
+    /// Forgets all shards, and takes a new ID. To their servers, the witness has lost its file.
+    pub fn reset(&mut self, out: &mut Out) {
+        if let Some((witness, file)) = self.witness.as_mut().zip(self.file.as_mut()) {
+            self.new_id = WitnessId(Rng::new(self.new_id.0).next_u64());
+            witness.reset(self.new_id);
+            // The time matters only during a pause.
+            file.end_pause();
+            file.save(witness.revision(), witness, Instant(0), out);
         }
     }
 

@@ -109,6 +109,11 @@ impl PrimaryLink {
         self.primary_id = Some(id);
     }
 
+    /// Makes the link replicate from whichever server has the address.
+    pub(crate) fn expect_any_node(&mut self) {
+        self.primary_id = None;
+    }
+
     /// The node ID that the next handshake has to verify.
     pub(crate) fn unverified_id(&self) -> Option<String> {
         self.primary_id.filter(|_| !self.is_up()).map(|id| id.to_string())

@@ -91,6 +91,12 @@ impl Node {
     /// Applies the directives. `is_running`: they come from CONFIG SET.
     pub(crate) fn configure_deployment(&mut self, is_running: bool, out: &mut Out) {
         if !self.config.is_declared() {
+            if self.lossless.mode().is_declared() && !self.lossless.is_enrolled() {
+                // The records would let a former member be elected, or block a later deployment.
+                self.witness.reset(out);
+                // Sentinels may promote this replica again.
+                self.lossless.upstream_mut().take_declined();
+            }
             self.lossless.change_mode(ModeChange::Undeclare);
             self.manager.stop(out);
             self.abandon_changes(out);
@@ -136,6 +142,10 @@ impl Node {
         if self.is_member() {
             self.lossless.set_membership(None);
             self.manager.leave();
+            if self.clustering.is_none() {
+                // Only a member has a node ID, and the primary is about to leave too.
+                self.primary_link.expect_any_node();
+            }
             self.shared.change(deployment::Settings::forget_versions);
             // No other server can vouch for its users any more.
             self.verification.set_trusted(true);
