@@ -133,8 +133,10 @@ fn a_lossless_cluster_survives_new_addresses_for_all_of_its_witnesses() {
     let start = |octet| node(octet).args(&["--appendonly", "yes"]);
     let mut nodes: Vec<Server> = (11..14).map(|octet| start(octet).config("").start()).collect();
     create(&nodes);
-    let seed = nodes[0].address().0.to_string();
-    Outcome::of(&mut holdfast_command(&["lossless", "enable", &seed])).assert_code(0);
+    for node in &nodes {
+        testkit::lossless::enable(node, &nodes).expect("lossless mode");
+        Connection::open(node.address()).unwrap().expect_ok(&["CONFIG", "REWRITE"]).unwrap();
+    }
     for octet in 21..24 {
         let old = nodes.remove(0);
         let (port, (_, dir)) = (old.port, old.stop(rustix::process::Signal::TERM));

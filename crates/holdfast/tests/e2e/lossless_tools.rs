@@ -1,18 +1,16 @@
 //! `holdfast lossless`, and lossless mode in `cluster`, `up` and `doctor`.
 
+mod conversion;
 mod recovery;
 
 use crate::support::admin::Nodes;
-use crate::support::cluster::{NODES, Up, cli};
-use crate::support::dashboard::{column, doctor, local};
-use crate::support::lossless_tools::{lossless, lossless_at, primary, replica};
-use crate::support::sentinel::monitor;
+use crate::support::cluster::{NODES, Up};
+use crate::support::dashboard::local;
+use crate::support::lossless_tools::{enable_by_directives, lossless, primary};
 use rustix::process::{Signal, kill_process};
-use serde_json::{Value, json};
-use std::fs;
+use serde_json::Value;
 use testkit::client::{Client, show};
-use testkit::{Fault, Faults, Outcome, Program, Server, ServerOptions, TestDir, cluster};
-use testkit::{holdfast_command, ports, until, wait_until};
+use testkit::{Program, Server, ServerOptions, cluster, ports, until, wait_until};
 
 const ON: (i32, &str) = (0, "Lossless mode is on.");
 
@@ -22,108 +20,10 @@ fn shards(port: u16) -> Vec<Value> {
     report["shards"].as_array().unwrap().iter().map(|shard| shard["lossless"].clone()).collect()
 }
 
-fn is_saved(server: &Server, line: &str) -> bool {
-    fs::read_to_string(server.config_file()).unwrap().lines().any(|other| other == line)
-}
-
-#[test]
-fn a_primary_and_its_replica_are_enabled_changed_and_disabled() {
-    let primary = primary();
-    let mut replica = replica(Program::Holdfast, &primary);
-    let (third, fourth) = (Server::start(), Server::start());
-    let (port, pair) = (primary.port, [primary.port, replica.port].map(local));
-    let enable = |last| format!("enable --witnesses {},{}", pair.join(","), local(last));
-    lossless("enable", port, (1, "Name three with --witnesses."));
-    let closed = ports::reserve();
-    lossless(&enable(closed), port, (1, &local(closed)));
-    let twice = format!("enable --witnesses {},localhost:{port}", pair.join(","));
-    lossless(&twice, port, (1, "are the same witness. Name other witnesses"));
-    lossless("status", port, (0, "Lossless mode is off."));
-
-    lossless(&enable(third.port), replica.port, (0, "3 of the 3 witnesses are on 127.0.0.1"));
-    assert_eq!(shards(port)[0]["in_sync"], json!(pair));
-    assert!(is_saved(&primary, "lossless yes") && is_saved(&replica, "lossless yes"));
-    assert!(!lossless("enable", port, ON).contains("Setting"));
-    lossless(&enable(fourth.port), port, ON);
-    assert_eq!(column(&shards(port)[0]["witnesses"], "address")[2], local(fourth.port));
-
-    replica.process.kill();
-    until("the replica and its witness are missed", || {
-        let (_, report) = doctor(port, &[]);
-        let messages = column(&report["risks"], "message").join("\n");
-        let witness = format!("Witness {} is down", pair[1]);
-        (messages.contains("is degraded") && messages.contains(&witness)).then_some(())
-    });
-    replica.restart();
-    wait_until("it connects", || replica.client().info("master_link_status") == "up");
-    for _ in 0..2 {
-        lossless("disable", port, (0, "Lossless mode is off."));
-    }
-    assert_eq!(replica.client().info("lossless"), "off");
-    assert!(!is_saved(&primary, "lossless yes") && !is_saved(&replica, "lossless yes"));
-}
-
-#[test]
-fn sentinels_with_a_password_of_their_own_become_the_witnesses() {
-    let (server, other) = (primary(), Server::start());
-    let _replica = replica(Program::Holdfast, &server);
-    let more = format!("sentinel monitor other 127.0.0.1 {} 2\nrequirepass own", other.port);
-    let sentinels = [(); 3].map(|()| monitor(&server, 2, &more).start());
-    let port = sentinels[0].port;
-    until("they know each other", || {
-        let (_, report) = doctor(port, &["--sentinel-pass", "own"]);
-        (column(&report["nodes"], "server").len() == 6).then_some(())
-    });
-    lossless("enable", server.port, (1, "Give the address of a Sentinel."));
-    lossless("enable --sentinel-pass own", port, (1, "Choose one with --master."));
-    let enable = "enable --sentinel-pass own --master db";
-    lossless(enable, port, (1, "--witness-pass"));
-    let printed = lossless(&format!("{enable} --witness-pass own"), port, ON);
-    assert!(sentinels.iter().all(|sentinel| printed.contains(&local(sentinel.port))), "{printed}");
-    assert_eq!([&server, &other].map(|server| server.client().info("lossless")), ["ok", "off"]);
-}
-
-#[test]
-fn the_password_of_the_servers_can_change_without_that_of_the_sentinels() {
-    let server = ServerOptions::new(Program::Holdfast).config("requirepass old").start();
-    let more = "requirepass old\nsentinel auth-pass db old";
-    let sentinels = [(); 3].map(|()| monitor(&server, 2, more).start());
-    until("they know each other", || {
-        let (_, report) = doctor(sentinels[0].port, &["-a", "old"]);
-        (column(&report["nodes"], "server").len() == 4).then_some(())
-    });
-    lossless("enable -a old", sentinels[0].port, ON);
-    let mut client = server.client();
-    for line in ["AUTH old", "CONFIG SET requirepass new"] {
-        assert_eq!(client.line(line), "+OK");
-    }
-    for mut sentinel in sentinels.iter().map(Server::client) {
-        assert_eq!(sentinel.line("AUTH old"), "+OK");
-        assert_ne!(sentinel.line("CLIENT KILL TYPE normal"), ":0");
-    }
-    wait_until("it writes", || client.line("SET a 1") == "+OK");
-    wait_until("it reconnects", || client.info("lossless_witnesses_reachable") == "3");
-}
-
-#[test]
-fn enabling_is_incomplete_until_the_primary_starts_with_the_directives() {
-    let (server, witnesses) = (Server::start(), [(); 3].map(|()| Server::start()));
-    let list = witnesses.each_ref().map(|witness| local(witness.port));
-    let (enable, list) = (format!("enable --witnesses {}", list.join(",")), list.join(" "));
-    lossless(&enable, server.port, (1, &format!("--lossless yes --lossless-witnesses '{list}'")));
-    assert_eq!(server.client().call(&["CONFIG", "SET", "save", "60 1"]), "+OK");
-    let options = ServerOptions::new(Program::Holdfast).port(server.port);
-    let options = options.args(&["--lossless", "yes", "--lossless-witnesses", &list]);
-    let server = options.try_start_in(server.stop(Signal::TERM).1).unwrap();
-    wait_until("it is elected", || server.client().line("SET a 1") == "+OK");
-    lossless(&enable, server.port, ON);
-}
-
 #[test]
 fn a_primary_keeps_its_shard_on_another_port() {
     let (server, witnesses) = (primary(), [(); 3].map(|()| Server::start()));
-    let list = witnesses.each_ref().map(|witness| local(witness.port)).join(",");
-    lossless(&format!("enable --witnesses {list}"), server.port, ON);
+    enable_by_directives(&[&server], &witnesses.each_ref());
     assert_eq!(server.client().line("SET a 1"), "+OK");
     let shard = server.client().info("lossless_shard");
     assert_eq!(server.client().call(&["CONFIG", "SET", "save", "60 1"]), "+OK");
@@ -131,15 +31,6 @@ fn a_primary_keeps_its_shard_on_another_port() {
     let moved = ServerOptions::new(Program::Holdfast).try_start_in(dir).unwrap();
     wait_until("it is elected", || moved.client().line("GET a") == "1");
     assert_eq!(moved.client().info("lossless_shard"), shard);
-}
-
-#[test]
-fn witnesses_get_the_addresses_that_their_peers_use() {
-    let nodes = Nodes::cluster(Program::Holdfast, 3);
-    lossless_at("enable", &format!("localhost:{}", nodes.port), ON);
-    let mut witnesses = column(&shards(nodes.port)[0]["witnesses"], "address").join(" ");
-    (0..3).for_each(|node| witnesses = witnesses.replace(&nodes.at(node), ""));
-    assert_eq!(witnesses.trim(), "");
 }
 
 #[test]
@@ -174,51 +65,19 @@ fn the_mode_of_an_unreachable_shard_is_reported_as_unknown() {
 }
 
 #[test]
-fn a_cluster_stays_lossless_while_nodes_come_and_go() {
-    let nodes = Nodes::start(Program::Holdfast, 5);
-    let (seed, first) = (nodes.at(0), [0, 1, 2].map(|node| nodes.at(node)).join(" "));
-    nodes.expect(0, &format!("create --yes --lossless {first}"), "All 16384 slots covered");
-    nodes.fill(200);
-    nodes.expect(0, &format!("add-node {} {seed}", nodes.at(3)), "Enabling lossless mode");
-    let reshard = |count| {
-        format!("reshard {seed} --from {} --to {} --slots {count} --yes", nodes.id(0), nodes.id(3))
-    };
-    assert_eq!(nodes.query(3, "CONFIG SET lossless no"), "+OK");
-    nodes.expect(1, &reshard(20), "is in lossless mode, but the target");
-    lossless("enable", nodes.port, ON);
-    nodes.expect(0, &reshard(20), "Moving slot 19");
-
-    let add = format!("add-node {} {seed} --master-id {}", nodes.at(4), nodes.id(3));
-    nodes.expect(0, &add, "New node added correctly");
-    let witnesses = [0, 1, 4].map(|node| nodes.at(node)).join(",");
-    lossless(&format!("enable --witnesses {witnesses}"), nodes.port, ON);
-    let remove = format!("del-node {seed} {}", nodes.id(4));
-    let replacing = format!("Replacing the witness {} with {}", nodes.at(4), nodes.at(2));
-    nodes.expect(0, &format!("{remove} --dry-run"), &replacing);
-    assert_eq!(column(&shards(nodes.port)[0]["witnesses"], "address")[2], nodes.at(4));
-    nodes.expect(0, &remove, &replacing);
-    let found: Vec<String> = shards(nodes.port)
-        .iter()
-        .map(|shard| column(&shard["witnesses"], "address").join(" "))
-        .collect();
-    assert_eq!(found, [(); 4].map(|()| first.clone()));
-    assert_eq!(Client::connect(nodes.port + 4).info("lossless"), "off");
-    assert_eq!(nodes.keys(&[0, 1, 2, 3]), 200);
-}
-
-#[test]
 fn a_replica_that_the_cluster_has_forgotten_is_not_elected() {
     let mut nodes = Nodes::start(Program::Holdfast, 5);
     let (forgotten, other, primaries) = (3, 4, [0, 1, 2].map(|node| nodes.at(node)).join(" "));
-    nodes.expect(0, &format!("create --yes --lossless {primaries}"), "All 16384 slots covered");
-    assert_eq!(nodes.query(0, "CONFIG SET lossless-lease 3000"), "+OK");
+    nodes.expect(0, &format!("create --yes {primaries}"), "All 16384 slots covered");
     let info = |node: u16, name| Client::connect(nodes.port + node).info(name);
-    for (node, copies) in [(forgotten, "2"), (other, "3")] {
+    for node in [forgotten, other] {
         let line =
             format!("add-node {} {} --master-id {}", nodes.at(node), nodes.at(0), nodes.id(0));
         nodes.expect(0, &line, "New node added correctly");
-        wait_until("the replica is in sync", || info(0, "lossless_copies") == copies);
     }
+    let all = Vec::from_iter(&nodes.nodes);
+    all.iter().for_each(|node| node.client().ok("CONFIG SET lossless-lease 3000"));
+    enable_by_directives(&all, &all[..3]);
     let forget = format!("CLUSTER FORGET {}", nodes.id(forgotten));
     for node in [0, 1, 2, other] {
         nodes.query(node, &forget);
@@ -242,11 +101,11 @@ fn a_busy_primary_is_kept_and_a_suspended_one_is_replaced_until_a_rebalance() {
     let nodes = Nodes { port, nodes: (port..).zip(["a", "b", "c", "b"]).map(start).collect() };
     let primaries = [0, 1, 2].map(|node| nodes.at(node)).join(" ");
     nodes.expect(0, &format!("create --yes {primaries}"), "All 16384 slots covered");
-    lossless("enable", nodes.port, ON);
-    assert_eq!(nodes.query(0, "CONFIG SET lossless-lease 3000"), "+OK");
     let add = format!("add-node {} {} --master-id {}", nodes.at(3), nodes.at(0), nodes.id(0));
     nodes.expect(0, &add, "New node added correctly");
-    assert!(nodes.query(3, "CONFIG GET lossless-lease").contains("3000"));
+    let all = Vec::from_iter(&nodes.nodes);
+    all.iter().for_each(|node| node.client().ok("CONFIG SET lossless-lease 3000"));
+    enable_by_directives(&all, &all[..3]);
     let info = |node: usize, name| nodes.nodes[node].client().info(name);
     wait_until("the replica is in sync", || info(0, "lossless_copies") == "2");
     wait_until("the replica watches the lease", || info(3, "lossless_witness_failover") == "1");
@@ -270,9 +129,9 @@ fn a_busy_primary_is_kept_and_a_suspended_one_is_replaced_until_a_rebalance() {
 #[test]
 fn a_new_primary_takes_no_slot_until_it_has_founded_its_shard() {
     let (nodes, mut witness) = (Nodes::cluster(Program::Holdfast, 4), Server::start());
-    let witnesses = [nodes.at(0), nodes.at(1), local(witness.port)].join(",");
-    lossless(&format!("enable --witnesses {witnesses}"), nodes.port, ON);
-    nodes.expect(0, &format!("add-node {} {}", nodes.at(3), nodes.at(0)), "Enabling lossless mode");
+    nodes.expect(0, &format!("add-node {} {}", nodes.at(3), nodes.at(0)), "added correctly");
+    let all = Vec::from_iter(&nodes.nodes);
+    enable_by_directives(&all, &[all[0], all[1], &witness]);
     let import = format!("CLUSTER SETSLOT 0 IMPORTING {}", nodes.id(0));
     until("it knows the owner", || {
         nodes.query(3, "CLUSTER INFO").contains("state:ok").then_some(())
@@ -323,47 +182,4 @@ fn a_cluster_of_up_survives_the_death_of_all_nodes() {
         (0..NODES).all(|node| !pids.contains(&up.pid(node)))
             && up.query(0, &["-c", "get", "key"]) == "kept\n"
     });
-}
-
-#[test]
-fn a_sentinel_group_of_up_keeps_the_mode_in_its_directory() {
-    let port = ports::reserve_range(10);
-    let mut up = Up::spawn(TestDir::new(), port, &["--sentinel", "--lossless"]).ready();
-    assert_eq!(cli(port, &["set", "key", "kept"]), "OK\n");
-    up.process.signal(Signal::TERM);
-    assert!(up.process.wait().success());
-    let up = Up::spawn(up.dir, port, &["--sentinel"]).ready();
-    let witnesses = format!("with the witnesses {}", local(port + 20_000));
-    assert!(up.process.log().contains(&witnesses), "{}", up.process.log());
-    assert_eq!(cli(port, &["get", "key"]), "kept\n");
-}
-
-#[test]
-fn a_failed_enable_or_disable_can_be_repeated() {
-    let (primary, faults) = (primary(), Faults::default());
-    let relay = faults.relay(primary.port).expect("a relay");
-    let witnesses = [(); 3].map(|()| Server::start());
-    let addresses = witnesses.each_ref().map(|witness| local(witness.port)).join(",");
-    let enable = format!("enable --witnesses {addresses}");
-    let is_change =
-        |request: &str| request.starts_with("CONFIG SET") || request == "CONFIG REWRITE";
-    primary.client().ok("SET kept yes");
-    let attempt = |line: &str| {
-        let mut command = holdfast_command(&["lossless"]);
-        let outcome = Outcome::of(command.args(line.split(' ')).arg(local(relay.port)));
-        // A read-only configuration file is no failure, so a refused CONFIG REWRITE is a warning.
-        outcome.code == Some(0) && !outcome.text().contains("Update lossless and")
-    };
-    for fault in [Fault::ErrorReply, Fault::CloseAfter] {
-        faults.sweep(fault, is_change, |round| {
-            round.run(|| {
-                for (line, is_on) in [(enable.as_str(), true), ("disable", false)] {
-                    assert!(attempt(line) || attempt(line), "{line}");
-                    assert_eq!(primary.client().info("lossless") != "off", is_on);
-                    assert_eq!(is_saved(&primary, "lossless yes"), is_on);
-                    assert_eq!(primary.client().line("GET kept"), "yes");
-                }
-            });
-        });
-    }
 }

@@ -14,18 +14,13 @@ fn back_up_and_restore(topology: Topology) {
     deployment.writer.wait_for_writes();
 
     deployment.writer.pause();
-    // In lossless mode, they are the witnesses.
-    if !is_lossless() {
-        deployment.sentinels.iter_mut().for_each(|sentinel| sentinel.stop());
-    }
+    deployment.sentinels.iter_mut().for_each(|sentinel| sentinel.stop());
     let allow_failover = |deployment: &Deployment, allowed: bool| {
         let (directive, value) = match topology {
             Topology::Cluster => {
                 ("cluster-replica-no-failover", if allowed { "no" } else { "yes" })
             }
-            Topology::Sentinel if is_lossless() => {
-                ("replica-priority", if allowed { "100" } else { "0" })
-            }
+            _ if is_lossless() => ("replica-priority", if allowed { "100" } else { "0" }),
             _ => return,
         };
         for replica in shards.iter().flat_map(|shard| &shard.replicas) {
@@ -39,6 +34,10 @@ fn back_up_and_restore(topology: Topology) {
         fs::rename(primary.server.dir.file("dump.rdb"), primary.server.dir.path("old.rdb"))
             .expect("a dump");
         fs::write(primary.server.dir.file("dump.rdb"), backup).expect("the backup");
+        if is_lossless() {
+            let aof = primary.server.dir.file("appendonlydir");
+            fs::rename(aof, primary.server.dir.path("old-aof")).expect("an AOF");
+        }
     }
     for shard in &shards {
         deployment.servers[shard.primary].start();

@@ -6,6 +6,12 @@ use testkit::Program;
 
 fn restart_cache(topology: Topology) {
     let mut deployment = Deployment::with(topology, "127.0.0.1", "save \"\"", "");
+    if is_lossless() {
+        for (_, node) in deployment.running() {
+            node.run("CONFIG SET appendonly no");
+            node.run("CONFIG REWRITE");
+        }
+    }
     let shard = deployment.quiesce().remove(0);
     deployment.servers[shard.primary].restart();
     if program() == Program::Redis {

@@ -2,16 +2,22 @@
 
 use crate::harness::{Deployment, Tool, Topology, is_lossless};
 
+fn add_replica(deployment: &mut Deployment, primary: usize) {
+    if is_lossless() {
+        deployment.add_member();
+        deployment.wait_for_manager();
+    } else {
+        deployment.add_server(&format!("replicaof 127.0.0.1 {}", deployment.servers[primary].port));
+    }
+}
+
 #[test]
 fn standalone() {
     let mut deployment = Deployment::start(Topology::Standalone);
     deployment.servers[1].server.process.kill();
-    deployment.add_server(&format!("replicaof 127.0.0.1 {}", deployment.servers[0].port));
+    add_replica(&mut deployment, 0);
     if is_lossless() {
         // The lost server was a witness. Afterwards, the shard survives the loss of another.
-        deployment.settle();
-        let witnesses: Vec<String> = deployment.running().map(|(_, node)| node.address()).collect();
-        deployment.enable_lossless(&["--witnesses", &witnesses.join(",")]);
         deployment.servers[2].server.process.kill();
     }
     deployment.verify();
@@ -22,7 +28,7 @@ fn sentinel() {
     let mut deployment = Deployment::start(Topology::Sentinel);
     deployment.servers[0].server.process.kill();
     let primary = deployment.settle()[0].primary;
-    deployment.add_server(&format!("replicaof 127.0.0.1 {}", deployment.servers[primary].port));
+    add_replica(&mut deployment, primary);
     for sentinel in &deployment.sentinels {
         deployment.settle();
         sentinel.run("SENTINEL RESET db");
@@ -41,10 +47,10 @@ fn cluster() {
     deployment.servers[shard.primary].server.process.kill();
     deployment.settle();
     // The replacement joins while the lost node is still a member.
-    deployment.add_node(Tool::native(), Some(shard.replicas[0]));
     if is_lossless() {
-        // Unlike CLUSTER FORGET, it replaces the node as a witness.
-        Tool::Holdfast.run(&format!("del-node {} {lost}", deployment.entry_point()));
+        add_replica(&mut deployment, shard.replicas[0]);
+    } else {
+        deployment.add_node(Tool::native(), Some(shard.replicas[0]));
     }
     for (_, node) in deployment.running() {
         // Gossip may have spread the ban already.

@@ -1,9 +1,12 @@
 //! A cluster gets a fourth shard and gives it up again.
 
-use crate::harness::{Deployment, PASSWORD, Tool, Topology};
+use crate::harness::{Deployment, PASSWORD, Tool, Topology, is_lossless};
 
 fn scale_out_and_in(tool: Tool) {
     let mut cluster = Deployment::start(Topology::Cluster);
+    if is_lossless() {
+        return scale_by_declaration(cluster, tool);
+    }
     let entry = cluster.entry_point();
     let primary = cluster.add_node(tool, None);
     let replica = cluster.add_node(tool, Some(primary));
@@ -24,6 +27,17 @@ fn scale_out_and_in(tool: Tool) {
     cluster.verify();
     assert_eq!(cluster.settle().len(), 3);
     tool.run(&format!("check {entry}"));
+}
+
+/// In a deployment, the manager moves the slots, and the tool only checks the result.
+fn scale_by_declaration(mut cluster: Deployment, tool: Tool) {
+    (0..2).for_each(|_| cluster.add_member());
+    for shards in [4, 3] {
+        cluster.scale(shards);
+        cluster.verify();
+        assert_eq!(cluster.settle().iter().filter(|shard| !shard.slots.is_empty()).count(), shards);
+    }
+    tool.run(&format!("check {}", cluster.entry_point()));
 }
 
 #[test]

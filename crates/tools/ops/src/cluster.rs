@@ -58,8 +58,8 @@ const USAGE: &str = "\
 Cluster Manager Commands:
   create         host1:port1 ... hostN:portN
                  --cluster-replicas <arg>
-                 --cluster-lossless - lose no acknowledged write in a failover
-                 --cluster-witnesses <host1:port1,...> - for lossless mode; three or five
+                 --cluster-lossless - make it self-managing; lose no acknowledged write
+                 --cluster-witnesses <host1:port1,...> - empty nodes that join only as witnesses
   check          <host:port> or <host> <port> - separated by either colon or space
                  --cluster-search-multiple-owners
   info           <host:port> or <host> <port> - separated by either colon or space

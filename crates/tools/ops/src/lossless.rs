@@ -1,18 +1,21 @@
-//! `holdfast lossless`: enables, disables, shows and recovers lossless mode in a deployment.
+//! `holdfast lossless`: turns servers into a deployment and back, and shows and recovers its shards.
 //!
-//! A [`Manager`] surveys the deployment as `doctor` does, and changes each shard with CONFIG SET on
-//! its primary. Every operation can be repeated, and then does only what is still missing.
-//! `holdfast up` and `holdfast cluster` use it too.
+//! A [`Conversion`] surveys the servers as `doctor` does. To enable lossless mode, it sends them the
+//! `deployment-*` directives, and their manager does the rest. Every operation can be repeated, and
+//! then does only what is still missing. `holdfast up` and `holdfast cluster` use it too.
 
 mod command;
+mod conversion;
+mod declaration;
+mod disable;
+mod enable;
 mod error;
-mod manager;
 mod recovery;
 mod server;
 mod trust;
-pub mod witnesses;
 
 pub use command::{Options, run};
+pub use conversion::Conversion;
+pub(crate) use declaration::ServerCounts;
+pub use enable::{Settings, parse_witnesses};
 pub use error::Error;
-pub use manager::{Manager, Settings};
-pub use server::save_configuration;

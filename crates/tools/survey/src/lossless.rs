@@ -167,12 +167,6 @@ impl Reading {
             .filter(|status| !status.is_serving && self.primary().is_none());
         status.map_or(Vec::new(), |status| status.copies.into_iter().skip(1).collect())
     }
-
-    /// Whether the server authenticates to witnesses with the password that its clients use.
-    pub fn lacks_witness_password(&self) -> bool {
-        self.config.text("lossless-witness-password") == Some("")
-            && self.config.text("requirepass") == Some("set")
-    }
 }
 
 impl Node {

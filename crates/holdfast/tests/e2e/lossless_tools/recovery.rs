@@ -3,7 +3,7 @@
 use super::ON;
 use crate::support::admin::Nodes;
 use crate::support::dashboard::{column, doctor, local};
-use crate::support::lossless_tools::{lossless, primary, replica};
+use crate::support::lossless_tools::{enable_by_directives, lossless, primary, replica};
 use serde_json::Value;
 use testkit::client::Client;
 use testkit::{Fault, Faults, Outcome, Program, Server, ServerOptions};
@@ -18,8 +18,7 @@ fn shard() -> (Server, Server, [Server; 3]) {
         wait_for(server, "aof_rewrite_in_progress", "0");
         wait_for(server, "aof_rewrite_scheduled", "0");
     }
-    let list = witnesses.each_ref().map(|server| local(server.port)).join(",");
-    lossless(&format!("enable --witnesses {list}"), primary.port, ON);
+    enable_by_directives(&[&primary, &replica], &witnesses.each_ref());
     assert_eq!(primary.client().line("SET old 1"), "+OK");
     (primary, replica, witnesses)
 }
@@ -118,9 +117,8 @@ fn a_shard_without_witnesses_continues_in_a_new_generation() {
         until("the replica has it", || (replica.client().line("GET old") == "2").then_some(()));
         assert!(replica.client().info("lossless_generation").starts_with("1."));
 
-        let witnesses = [(); 3].map(|()| Server::start());
-        let list = witnesses.each_ref().map(|witness| local(witness.port)).join(",");
-        lossless(&format!("enable --witnesses {list}"), survivor.port, ON);
+        let new = [(); 2].map(|()| self::replica(Program::Holdfast, survivor));
+        lossless("enable", new[0].port, ON);
         assert_eq!(survivor.client().line("INCR old"), ":3");
     }
 }
@@ -138,8 +136,7 @@ fn remnant_behind_relays(faults: &Faults) -> ([(Server, testkit::Relay); 2], Ser
         (server, relay)
     });
     let witnesses = [(); 3].map(|()| Server::start());
-    let list = witnesses.each_ref().map(|witness| local(witness.port)).join(",");
-    lossless(&format!("enable --witnesses {list}"), primary.port, ON);
+    enable_by_directives(&[&primary, &replicas[0].0, &replicas[1].0], &witnesses.each_ref());
     primary.client().ok("SET early 1");
     let late = &replicas[1].0;
     late.client().ok("CLIENT PAUSE 600000 WRITE");
@@ -198,7 +195,9 @@ fn a_recovery_with_any_command_refused_keeps_the_best_copy() {
 fn a_cluster_whose_witnesses_are_silent_continues_in_a_new_generation() {
     let nodes = Nodes::start(Program::Holdfast, 6);
     let all: Vec<String> = (0..6).map(|node| nodes.at(node)).collect();
-    nodes.expect(0, &format!("create --yes --replicas 1 --lossless {}", all.join(" ")), "covered");
+    nodes.expect(0, &format!("create --yes --replicas 1 {}", all.join(" ")), "covered");
+    let servers = Vec::from_iter(&nodes.nodes);
+    enable_by_directives(&servers, &servers[..3]);
     nodes.fill(200);
     nodes.nodes[1..3].iter().for_each(|node| node.process.signal(rustix::process::Signal::STOP));
     let survivors = [0, 3, 4, 5];
@@ -234,8 +233,7 @@ fn replace_running_primary(filter: i8) -> (Nodes, Client) {
     let all = Vec::from_iter((0..6).map(|node| nodes.at(node))).join(" ");
     nodes.expect(0, &format!("create --yes --replicas 1 {all}"), "covered");
     let witnesses = [(); 3].map(|()| Server::start());
-    let list = witnesses.each_ref().map(|witness| local(witness.port)).join(",");
-    lossless(&format!("enable --witnesses {list}"), port, ON);
+    enable_by_directives(&Vec::from_iter(&nodes.nodes), &witnesses.each_ref());
     drop(witnesses);
     nodes.nodes.iter().for_each(|node| wait_for(node, "lossless", "blocked"));
     let kept = nodes.nodes.iter().find(|node| node.client().info("role") == "slave").unwrap();
@@ -266,7 +264,9 @@ fn a_cluster_primary_that_is_not_kept_never_serves_again() {
 fn a_cluster_is_recovered_after_the_death_of_all_nodes() {
     let mut nodes = Nodes::start(Program::Holdfast, 6);
     let all: Vec<String> = (0..6).map(|node| nodes.at(node)).collect();
-    nodes.expect(0, &format!("create --yes --replicas 1 --lossless {}", all.join(" ")), "covered");
+    nodes.expect(0, &format!("create --yes --replicas 1 {}", all.join(" ")), "covered");
+    let servers = Vec::from_iter(&nodes.nodes);
+    enable_by_directives(&servers, &servers[..3]);
     nodes.fill(200);
     // Only the replicas have the keys on disk.
     (3..6).for_each(|node| assert_eq!(nodes.query(node, "SAVE"), "+OK"));

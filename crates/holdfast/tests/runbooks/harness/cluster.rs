@@ -93,12 +93,7 @@ impl Deployment {
 
     /// Starts a node and adds it as an empty primary, or as a replica of `primary`; its index.
     pub(crate) fn add_node(&mut self, tool: Tool, primary: Option<usize>) -> usize {
-        let new = match tool {
-            Tool::RedisCli if is_lossless() => {
-                self.add_server(&format!("{ENABLED}\n{}", self.lossless_directives()))
-            }
-            _ => self.add_server(ENABLED),
-        };
+        let new = self.add_server(ENABLED);
         let role =
             primary.map(|of| format!(" --cluster-slave --cluster-master-id {}", self.node_id(of)));
         let (address, role) = (self.servers[new].address(), role.unwrap_or_default());

@@ -46,7 +46,6 @@ impl Deployment {
         let servers = match topology {
             Topology::Cluster => cluster::create(server),
             _ => {
-                let server = &with_credentials(topology, server);
                 let primary = Node::server(server);
                 let replica = format!("{server}\nreplicaof {host} {}", primary.port);
                 vec![primary, Node::server(&replica), Node::server(&replica)]
@@ -65,7 +64,7 @@ impl Deployment {
         let deployment = Deployment { topology, writer, servers, sentinels, has_dataset: true };
         if is_lossless() && topology != Topology::Cluster {
             wait_for("the deployment to form", || deployment.agreed_shards());
-            deployment.enable_lossless(&[]);
+            deployment.enable_lossless();
         }
         for shard in deployment.settle() {
             let mut connection = deployment.connect(shard.primary);
@@ -221,18 +220,8 @@ impl Deployment {
 
     /// Starts a further server; its index.
     pub(crate) fn add_server(&mut self, directives: &str) -> usize {
-        self.servers.push(Node::server(&with_credentials(self.topology, directives)));
+        self.servers.push(Node::server(directives));
         self.servers.len() - 1
-    }
-}
-
-/// Adds to a server's directives what it needs to authenticate to its witnesses.
-fn with_credentials(topology: Topology, directives: &str) -> String {
-    match topology {
-        Topology::Sentinel if is_lossless() => {
-            format!("{directives}\n{}", lossless::sentinel_credentials())
-        }
-        _ => directives.into(),
     }
 }
 

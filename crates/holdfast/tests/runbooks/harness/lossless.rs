@@ -1,8 +1,8 @@
-//! Lossless mode, which `RUNBOOK_LOSSLESS=yes` enables in every deployment.
+//! Lossless mode: with `RUNBOOK_LOSSLESS=yes`, the servers of every topology form a deployment.
 
-use super::connection::PASSWORD;
+use super::connection::connect;
 use super::deployment::{Deployment, Shard, Topology};
-use super::{Security, run_tool, wait_for};
+use super::{run_tool, wait_for};
 use anyhow::{Result, ensure};
 use std::process::Command;
 use testkit::holdfast;
@@ -13,12 +13,6 @@ pub(crate) fn is_lossless() -> bool {
         Ok("yes") => true,
         Ok(other) => panic!("RUNBOOK_LOSSLESS is 'yes' or 'no', not '{other}'"),
     }
-}
-
-/// The directives with which a server authenticates to Sentinels, whose password is their own.
-pub(super) fn sentinel_credentials() -> String {
-    let user = if Security::selected() == Security::Password { "\"\"" } else { "witness" };
-    format!("lossless-witness-user {user}\nlossless-witness-password {PASSWORD}")
 }
 
 /// Fails unless every shard with slots serves, and has all its running replicas in sync.
@@ -35,13 +29,13 @@ pub(super) fn check(deployment: &Deployment, shards: &[Shard]) -> Result<()> {
 }
 
 impl Deployment {
-    /// Runs `holdfast lossless enable` with these options.
-    pub(crate) fn enable_lossless(&self, options: &[&str]) {
+    /// Runs `holdfast lossless enable`.
+    pub(crate) fn enable_lossless(&self) {
         let seed = match self.topology {
             Topology::Sentinel => self.sentinels[0].address(),
             _ => self.entry_point(),
         };
-        run_tool(Command::new(holdfast()).args(["lossless", "enable", &seed]).args(options));
+        run_tool(Command::new(holdfast()).args(["lossless", "enable", &seed]));
     }
 
     /// Sends LOSSLESS TAKEOVER to the primaries of these shards, once their witnesses are up.
@@ -55,11 +49,40 @@ impl Deployment {
         }
     }
 
-    /// The lossless directives of the running servers, for a tool that does not copy them.
-    pub(super) fn lossless_directives(&self) -> String {
-        let (_, node) = self.running().next().expect("a running node");
-        let reply = node.run("CONFIG GET lossless-witnesses");
-        let witnesses = reply.trim_start_matches("[lossless-witnesses ").trim_end_matches(']');
-        format!("lossless yes\nlossless-witnesses \"{witnesses}\"")
+    /// Starts an empty server, and declares the running servers as the peers on each of them.
+    pub(crate) fn add_member(&mut self) {
+        let is_cluster = self.topology == Topology::Cluster;
+        let name = self.running().next().expect("a server").1.info("deployment_name");
+        let name = name.expect("a name");
+        self.add_server(if is_cluster { "cluster-enabled yes" } else { "" });
+        let peers = Vec::from_iter(self.running().map(|(_, node)| node.address())).join(" ");
+        let (shards, replicas) = if is_cluster { ("3", "1") } else { ("1", "2") };
+        let directives = [
+            ["CONFIG", "SET"],
+            ["deployment-name", &name],
+            ["deployment-peers", &peers],
+            ["deployment-shards", shards],
+            ["deployment-replicas", replicas],
+        ];
+        for (_, node) in self.running() {
+            let mut connection = connect(node.port).expect("a connection");
+            connection.expect_ok(directives.as_flattened()).expect("the declaration");
+            node.run("CONFIG REWRITE");
+        }
+    }
+
+    /// Waits until the manager has nothing left to do.
+    pub(crate) fn wait_for_manager(&self) {
+        wait_for("the manager", || {
+            self.running().try_for_each(|(_, node)| {
+                node.check("deployment_ready", "1").and(node.check("deployment_state", "ok"))
+            })
+        });
+    }
+
+    /// Runs `holdfast scale`.
+    pub(crate) fn scale(&self, shards: usize) {
+        let shards = &shards.to_string();
+        run_tool(Command::new(holdfast()).args(["scale", &self.entry_point(), "--shards", shards]));
     }
 }

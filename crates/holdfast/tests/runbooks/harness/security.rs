@@ -1,6 +1,7 @@
 //! How a deployment is secured: by a password, or by TLS and the documented minimal users.
 
 use super::connection::PASSWORD;
+use super::is_lossless;
 use testkit::{Certificates, ServerOptions};
 
 const ADMIN: (&str, &str) = ("admin", "~* &* +@all");
@@ -18,10 +19,12 @@ pub(crate) const SERVER_USERS: [(&str, &str); 4] = [
     ),
 ];
 
+/// What the user for replication needs in addition in a deployment.
+const DEPLOYMENT_RULES: &str = "+deployment +cluster|syncslots %W~*";
+
 /// The users of a Sentinel, with their rules.
-const SENTINEL_USERS: [(&str, &str); 4] = [
+const SENTINEL_USERS: [(&str, &str); 3] = [
     ADMIN,
-    ("witness", "+replconf"),
     ("app", "+sentinel|get-master-addr-by-name"),
     ("peer", "&__sentinel__:hello +ping +publish +client|setname +sentinel|is-master-down-by-addr"),
 ];
@@ -49,7 +52,10 @@ impl Security {
         match self {
             Security::Password => options.config(&format!("requirepass {PASSWORD}\n{directives}")),
             Security::TlsAndUsers => {
-                let users = user_lines(&SERVER_USERS);
+                let mut users = user_lines(&SERVER_USERS);
+                if is_lossless() {
+                    users = users.replace("+psync", &format!("{DEPLOYMENT_RULES} +psync"));
+                }
                 options.tls().config(&format!("{users}masteruser replica\n{directives}"))
             }
         }

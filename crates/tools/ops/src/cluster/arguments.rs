@@ -303,7 +303,7 @@ fn option(
     match name {
         "replicas" => options.replicas = count(word, &value()?)?,
         "lossless" => options.lossless = true,
-        "witnesses" => options.witnesses = Some(crate::lossless::witnesses::parse(&value()?)?),
+        "witnesses" => options.witnesses = Some(crate::lossless::parse_witnesses(&value()?)?),
         "slave" | "replica" => options.slave = true,
         "master-id" | "primary-id" => options.master_id = Some(value()?),
         "search-multiple-owners" => options.search_owners = true,

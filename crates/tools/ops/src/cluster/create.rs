@@ -27,7 +27,7 @@ pub(super) fn run(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
     let plan = Plan::new(&nodes, cx.options.replicas).map_err(Error::Finding)?;
     let (topology, proof) = read_empty_nodes(&mut cx.session, &nodes)?;
     if cx.options.lossless {
-        nodes.iter().try_for_each(|node| lossless::must_support(&mut cx.session, node))?;
+        lossless::check_plan(cx, &plan)?;
     }
     show(cx, &plan, topology);
     if cx.options.output.dry_run {

@@ -55,7 +55,7 @@ pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bo
         _ => error,
     })?;
     let proof = must_be_empty(&mut cx.session, &new, &member)?;
-    let directives = lossless::directives_for(&mut cx.session, &topology, &new, primary)?;
+    lossless::check_addition(&mut cx.session, &topology)?;
     if cx.options.output.dry_run {
         cx.result(|| added(&member.node, primary));
         return Ok(true);
@@ -63,7 +63,6 @@ pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bo
     if primary.is_none() {
         functions(cx, &seed, &new)?;
     }
-    lossless::configure(cx, &new, &directives)?;
     cx.console
         .line(format!(">>> Send CLUSTER MEET to node {new_text} to make it join the cluster."));
     join(cx, &topology, &new, primary)
@@ -284,21 +283,18 @@ pub(super) fn remove(cx: &mut Context<'_>, [seed, id]: [&str; 2]) -> Result<bool
     let seed = address(seed)?;
     cx.console.line(format!(">>> Removing node {id} from cluster {}", text(&seed)));
     let mut topology = inspect::load(cx, &seed)?;
+    lossless::check_removal(&mut cx.session, &topology, id)?;
     if cx.options.drain {
         topology = drain(cx, &seed, topology, id)?;
     }
     let steps = members::remove(&topology, id).map_err(Error::Finding)?;
     let proofs = last_copy::prove_removable(cx, &topology, id)?;
-    let is_lossless = lossless::replace_witness(cx, &topology, id)?;
     if cx.options.output.dry_run {
         for step in &steps {
             cx.console.line(fix::described(step));
         }
     } else {
         run_removal(cx, &steps, &proofs)?;
-        if let Some(node) = topology.find(id).filter(|_| is_lossless) {
-            lossless::release(&mut cx.session, &node.address())?;
-        }
     }
     cx.result(|| json!({ "removed": id.to_ascii_lowercase() }));
     Ok(true)

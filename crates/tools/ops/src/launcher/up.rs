@@ -59,8 +59,8 @@ pub struct Options {
     /// Run a manual cluster, which replicates asynchronously and is changed with 'holdfast cluster'
     #[arg(long, conflicts_with_all = ["sentinel", "replica_set"])]
     manual: bool,
-    /// With --manual or --sentinel: lose no acknowledged write in a failover. It also sets
-    /// appendfsync always
+    /// With --manual or --sentinel: turn the servers into a deployment, which loses no acknowledged
+    /// write in a failover
     #[arg(long)]
     lossless: bool,
     /// Number of primaries
@@ -128,6 +128,9 @@ pub fn run(options: &Options) -> Result<(), String> {
         return Err(String::from(
             "this cluster needs at least 3 primaries. For one primary, use --replica-set",
         ));
+    }
+    if options.lossless && options.replicas == 0 {
+        return Err(String::from("--lossless needs --replicas 1 or more"));
     }
     let count = u16::try_from(nodes).ok().filter(|count| *count <= MAX_NODES);
     let Some(count) = count else {

@@ -3,7 +3,7 @@
 use crate::doctor::{Risk, Severity};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::recovery::{RecoverOptions, Recovery};
-use crate::lossless::{Manager, Settings, trust, witnesses};
+use crate::lossless::{Conversion, Settings, parse_witnesses, trust};
 use client::table::plural;
 use client::{Address, Credentials, wait_until};
 use serde_json::{Value, json};
@@ -20,19 +20,26 @@ type WitnessList = Vec<Address>;
 /// The arguments of `holdfast lossless`.
 #[derive(clap::Args)]
 pub struct Options {
-    /// What to do. 'enable' also changes the witnesses, and can be repeated safely. 'wait' returns
-    /// once every shard is 'ok'. 'recover' ends the outage of a shard that is 'lost' or 'blocked'.
-    /// 'trust', run on a server's host, makes that server accept its users without a majority
+    /// What to do. 'enable' turns the servers into a deployment, and 'disable' is the way back.
+    /// Both can be repeated safely. 'wait' returns once every shard is 'ok'. 'recover' ends the
+    /// outage of a shard that is 'lost' or 'blocked'. 'trust', run on a server's host, makes that
+    /// server accept its users without a majority
     action: Action,
-    /// Three or five Holdfast servers or Sentinels, at the addresses by which all servers reach
-    /// them. By default, they are chosen from the deployment, on different hosts
-    #[arg(long, value_name = "HOST:PORT,...", value_parser = witnesses::parse)]
+    /// Name of the new deployment [default: that of the primary among Sentinels, or holdfast]
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    name: Option<String>,
+    /// Open this port for applications on every server. Further servers on a host get the next ports
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    proxy_port: Option<u16>,
+    /// Empty Holdfast servers that join only as witnesses, at the addresses by which all servers
+    /// reach them. A primary with one replica needs one
+    #[arg(long, value_name = "HOST:PORT,...", value_parser = parse_witnesses)]
     witnesses: Option<WitnessList>,
-    /// Password that the servers send to the witnesses, if it is neither their masterauth nor their
+    /// Password that the servers send to each other, if it is neither their masterauth nor their
     /// requirepass
     #[arg(long, value_name = "PASSWORD", allow_hyphen_values = true)]
     witness_pass: Option<OsString>,
-    /// User as which the servers authenticate to the witnesses
+    /// User as which the servers authenticate to each other
     #[arg(long, value_name = "NAME", requires = "witness_pass")]
     witness_user: Option<OsString>,
     /// Name of the primary, if the Sentinels monitor several
@@ -103,12 +110,12 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
             return Ok(true);
         }
         Action::Enable | Action::Disable => {
-            let mut manager = Manager::new(&seed, &access, &report);
-            manager.timeout = timeout;
-            manager.deployment.select(master, needs_one).map_err(Error::Refused)?;
+            let mut conversion = Conversion::new(&seed, &access, &report);
+            conversion.timeout = timeout;
+            conversion.deployment.select(master, needs_one).map_err(Error::Refused)?;
             match options.action {
-                Action::Enable => manager.enable(&settings)?,
-                _ => manager.disable()?,
+                Action::Enable => conversion.enable(&settings)?,
+                _ => conversion.disable()?,
             }
         }
     }
@@ -148,12 +155,20 @@ impl Options {
         if self.action != Action::Enable && (credentials.is_some() || self.witnesses.is_some()) {
             return Err(Error::Refused("Only 'enable' takes options for the witnesses.".into()));
         }
+        if self.action != Action::Enable && (self.name.is_some() || self.proxy_port.is_some()) {
+            return Err(Error::Refused("Only 'enable' takes --name and --proxy-port.".into()));
+        }
         if self.action != Action::Recover && self.recover != RecoverOptions::default() {
             let text =
                 "Only 'recover' takes --dry-run, --yes, --keep, --also and --witnesses-lost.";
             return Err(Error::Refused(text.into()));
         }
-        Ok(Settings { witnesses: self.witnesses.clone(), credentials })
+        Ok(Settings {
+            name: self.name.clone(),
+            witnesses: self.witnesses.clone().unwrap_or_default(),
+            credentials,
+            proxy_port: self.proxy_port,
+        })
     }
 }
 

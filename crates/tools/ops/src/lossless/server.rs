@@ -25,7 +25,7 @@ pub(crate) fn set(
 ///
 /// # Errors
 /// The server cannot be reached, or cannot write the file.
-pub fn save_configuration(connector: &Connector, server: Endpoint) -> client::Result<bool> {
+pub(crate) fn save_configuration(connector: &Connector, server: Endpoint) -> client::Result<bool> {
     match connector.with_timeout(CHANGE_TIMEOUT).query(server, &["CONFIG", "REWRITE"]) {
         Err(error) if error.is(Code::NoConfigFile) => Ok(false),
         result => result.map(|_| true),

@@ -7,7 +7,7 @@ use survey::lossless::{State, Status};
 use survey::units::name;
 use survey::{Kind, Node, Shard};
 
-const CHANGE_WITNESSES: &str = "holdfast lossless enable --witnesses";
+const FORM_DEPLOYMENT: &str = "run holdfast lossless enable, whose manager chooses the witnesses";
 const WITNESS_DOWN: &str = "is down, or rejects the servers' credentials";
 const NO_MAJORITY: &str = "Start the witnesses with their files.";
 const REPAIR_DISKS: &str = "Free space on the disks of the sick hosts, or repair those disks.";
@@ -238,7 +238,7 @@ fn failed_witnesses(report: &mut Report<'_>, shards: &[(&Shard, Status)]) {
             _ if report.deployment.is_declared() => {
                 (WITNESS_DOWN, "Restart it. The manager replaces it if another server can.".into())
             }
-            _ => (WITNESS_DOWN, format!("Restart it, or replace it with {CHANGE_WITNESSES}.")),
+            _ => (WITNESS_DOWN, format!("Restart it, or {FORM_DEPLOYMENT}.")),
         };
         let message = format!("Witness {} {problem}.{consequence}", name(address));
         let remedy = if is_blocked && !is_sick { NO_MAJORITY.into() } else { remedy };
@@ -262,7 +262,7 @@ fn witness_hosts(report: &mut Report<'_>, witnesses: &[Address]) {
     let remedy = if report.deployment.is_declared() {
         "Run the servers on at least three hosts.".into()
     } else {
-        format!("Name witnesses on different hosts with {CHANGE_WITNESSES}.")
+        format!("Put the servers on at least three hosts, and {FORM_DEPLOYMENT}.")
     };
     report.add("lossless-witness", Severity::critical_if(is_spread), message, &remedy);
 }

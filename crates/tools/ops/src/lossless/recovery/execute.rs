@@ -74,7 +74,7 @@ impl Recovery<'_> {
         if shard.action == Action::NewGeneration {
             text += ", which is its only witness. Replace the lost servers";
             if !is_member {
-                text += ", and run holdfast lossless enable --witnesses";
+                text += ", and run holdfast lossless enable";
             }
         }
         (self.report)(&format!("{text}."));
