@@ -257,6 +257,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     }
     acl_file::load(&mut config).inspect_err(warn)?;
     check(&config).map_err(String::from).inspect_err(warn)?;
+    declaration::check_mode(&config).map_err(|conflict| conflict.to_string()).inspect_err(warn)?;
     let (tls, certificates) = tls::load(&config).inspect_err(warn)?;
     let mut data = DataFiles::hold(&mut config, &mut log()?).inspect_err(warn)?;
     if let Some(status) = set_damaged_state_aside(&config, &tls, log()?)? {
@@ -273,7 +274,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     // Otherwise the kernel grows the descriptor table later, which stalls clients.
     let _ = driver::preallocate_fd_table(files + proxy_files.unwrap_or(0));
     let (secret, seed) = (random_bytes()?, u64::from_le_bytes(random_bytes()?));
-    let run_id = random_bytes::<20>()?.iter().map(|byte| format!("{byte:02x}")).collect();
+    let run_id = base16ct::lower::encode_string(&random_bytes::<20>()?);
     let post = Mailboxes::new();
     let control = config.cluster.enabled.then(|| cluster_bus::setup(&config, seed));
     prepare_threads(&config, &mut log()?);

@@ -1,7 +1,7 @@
 //! Compares the directives with the files of a deployment's member, before the server changes any,
 //! and restores the directives that only those files have.
 
-use lossless::{State, StateFile};
+use lossless::{Record, State, StateFile};
 use node::config::Config;
 use node::{DataFile, Stamp};
 use std::fs;
@@ -36,6 +36,13 @@ pub(super) enum Conflict {
          the deployment-* directives of the other servers to this server's configuration."
     )]
     Remembered(String),
+    #[error(
+        "This server has {0}, but lossless mode now exists only in a deployment. Nothing was \
+         changed. Give all servers and witnesses the same 'deployment-name' and \
+         'deployment-peers': they then keep their data. A Sentinel can no longer be a witness. See \
+         'Lossless mode without a deployment' in the upgrade guide."
+    )]
+    NoDeployment(&'static str),
 }
 
 /// The state file in the working directory. The node reads it too, and exits with the cause if it
@@ -73,8 +80,8 @@ pub(super) fn resumption_warning(config: &Config) -> String {
 
 /// Checks that the server may use the state file in the working directory.
 pub(super) fn check(config: &Config) -> Result<(), Conflict> {
-    let Some(state) = read_state(config) else { return Ok(()) };
-    let Some(membership) = &state.membership else { return Ok(()) };
+    let state = read_state(config).unwrap_or_default();
+    let Some(membership) = &state.membership else { return check_asynchronous(config, &state) };
     let name = membership.name.clone();
     let has_nodes_file = stamp(&config.cluster.config_file).is_some_and(|file| file.len > 0);
     // A record names a cluster node by its ID in nodes.conf, and not by this one.
@@ -86,6 +93,29 @@ pub(super) fn check(config: &Config) -> Result<(), Conflict> {
         Err(Conflict::ToCluster(name))
     } else if !config.cluster.enabled && was_cluster {
         Err(Conflict::ToReplicaSet(name))
+    } else {
+        Ok(())
+    }
+}
+
+/// The part of [`check`] that a server without the `deployment-*` directives needs before it claims
+/// its data files. The claim may bring a state file from another port, so `check` repeats it.
+pub(super) fn check_mode(config: &Config) -> Result<(), Conflict> {
+    if config.is_declared() { Ok(()) } else { check(config) }
+}
+
+/// Checks that a server without the `deployment-*` directives may replicate asynchronously. It may
+/// not if it could have acknowledged writes that other copies lack, or serve outdated ones.
+fn check_asynchronous(config: &Config, state: &State) -> Result<(), Conflict> {
+    let is_listed = |record: &Record| state.copy.is_some_and(|copy| record.lists(copy.id));
+    let is_outside_replica =
+        !config.replicaof.is_empty() && !state.record.as_ref().is_some_and(is_listed);
+    if config.is_declared() || is_outside_replica {
+        Ok(())
+    } else if state.record.is_some() {
+        Err(Conflict::NoDeployment("the files of a lossless shard"))
+    } else if config.lossless.on {
+        Err(Conflict::NoDeployment("'lossless yes'"))
     } else {
         Ok(())
     }

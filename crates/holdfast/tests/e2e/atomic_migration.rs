@@ -92,6 +92,19 @@ impl Pair {
         replica
     }
 
+    /// Adds a replica to each node, and a spare. Returns these three, once all five are a
+    /// deployment whose manager is paused, and whose witnesses are those three.
+    fn enable_lossless(&self) -> [Server; 3] {
+        let replicas = [&self.source, &self.target].map(|primary| self.add_replica(primary));
+        let ([first, second], spare) = (replicas, node(&[]).start());
+        let all = [&first, &second, &spare, &self.source, &self.target];
+        lossless::enable("shop", 2, &all, &[]).expect("a deployment");
+        for server in all {
+            ok(server, "CONFIG SET deployment-paused yes");
+        }
+        [first, second, spare]
+    }
+
     fn migrate(&self) -> String {
         migrate(&self.source, &self.target)
     }
@@ -461,12 +474,16 @@ fn keys_from_an_old_file_do_not_return_with_their_slot() {
 #[test]
 fn slots_leave_a_lossless_shard_only_for_another_one() {
     let pair = Pair::start(&[]);
-    let replica = pair.add_replica(&pair.source);
-    let witnesses = [&pair.source, &pair.target, &replica];
-    lossless::enable(&pair.source, witnesses).expect("lossless mode");
+    let others = pair.enable_lossless();
     wait_for(&pair.source, "SET {b}key 1", "+OK");
+    for server in [&others[1], &pair.target] {
+        ok(server, "LOSSLESS FORGET");
+    }
     assert!(pair.migrate().ends_with("in lossless mode, and the target node is not"));
-    lossless::enable(&pair.target, witnesses).expect("lossless mode");
+    for server in others.iter().chain([&pair.source, &pair.target]) {
+        ok(server, "CONFIG SET deployment-paused no");
+    }
+    wait_for(&pair.target, "INFO replication", "lossless:ok");
     assert_eq!(pair.migrate(), "success");
     assert_eq!(client(&pair.target).line("GET {b}key"), "1");
 }
@@ -474,32 +491,23 @@ fn slots_leave_a_lossless_shard_only_for_another_one() {
 #[test]
 fn the_first_import_of_a_lossless_shard_waits_for_its_in_sync_set() {
     let pair = Pair::start(&[]);
-    let empty = node(&["--min-replicas-to-write", "1"]).start();
-    ok(&empty, &format!("CLUSTER MEET 127.0.0.1 {}", pair.source.port));
-    let _replica = pair.add_replica(&empty);
-    wait_for(&empty, "INFO replication", "min_slaves_good_slaves:1");
-    wait_for(&pair.source, "CLUSTER NODES", &id(&empty));
-    lossless::enable(&empty, [&pair.source, &pair.target, &empty]).expect("lossless mode");
+    let [replica, _, empty] = &pair.enable_lossless();
+    ok(empty, "CONFIG SET min-replicas-to-write 1");
+    ok(replica, &format!("CLUSTER REPLICATE {}", id(empty)));
+    wait_for(empty, "INFO replication", "min_slaves_good_slaves:1");
     ok(&pair.source, "SET {b}key 1");
-    assert_eq!(migrate(&pair.source, &empty), "success");
-    wait_for(&empty, "GET {b}key", "1");
-    assert_eq!(client(&empty).info("lossless_copies"), "2");
+    assert_eq!(migrate(&pair.source, empty), "success");
+    wait_for(empty, "GET {b}key", "1");
+    assert_eq!(client(empty).info("lossless_copies"), "2");
 }
 
 #[test]
 fn a_lossless_shard_without_slots_imports_after_it_has_lost_its_files() {
     let pair = Pair::start(&[]);
-    let port = ports::reserve();
-    let witnesses =
-        [pair.source.port, pair.target.port, port].map(|port| format!("127.0.0.1:{port}"));
-    let lossless = ["--lossless", "yes", "--lossless-witnesses", &witnesses.join(" ")];
-    let mut empty =
-        node(&lossless).args(&["--cluster-allow-replica-migration", "no"]).port(port).start();
-    ok(&empty, &format!("CLUSTER MEET 127.0.0.1 {}", pair.source.port));
-    wait_for(&pair.source, "CLUSTER NODES", &id(&empty));
+    let [_first, _second, mut empty] = pair.enable_lossless();
+    ok(&empty, "CONFIG SET cluster-allow-replica-migration no");
     ok(&pair.source, "SET {b}key 1");
     assert_eq!(migrate(&pair.source, &empty), "success");
-    lossless::enable(&pair.source, [&pair.source, &pair.target, &empty]).expect("lossless mode");
     assert_eq!(migrate(&empty, &pair.source), "success");
     empty.process.kill();
     empty.restart();
@@ -512,12 +520,9 @@ fn a_lossless_shard_without_slots_imports_after_it_has_lost_its_files() {
 #[test]
 fn a_job_fails_with_the_reason_why_its_lossless_target_accepts_no_writes() {
     let pair = Pair::start(&[]);
-    let replica = pair.add_replica(&pair.target);
-    let third = Server::start();
-    lossless::enable(&pair.target, [&pair.target, &replica, &third]).expect("lossless mode");
-    wait_for(&pair.target, "INFO", "lossless_copies:2");
+    let [_first, second, spare] = pair.enable_lossless();
     ok(&pair.source, "SET {b}key 1");
-    for server in [&replica, &third] {
+    for server in [&second, &spare] {
         server.process.signal(Signal::STOP);
     }
     for node in [&pair.source, &pair.target] {

@@ -129,26 +129,6 @@ fn expect(node: &Server, line: &str, name: &str, value: &str) {
 }
 
 #[test]
-fn a_lossless_cluster_survives_new_addresses_for_all_of_its_witnesses() {
-    let start = |octet| node(octet).args(&["--appendonly", "yes"]);
-    let mut nodes: Vec<Server> = (11..14).map(|octet| start(octet).config("").start()).collect();
-    create(&nodes);
-    for node in &nodes {
-        testkit::lossless::enable(node, &nodes).expect("lossless mode");
-        Connection::open(node.address()).unwrap().expect_ok(&["CONFIG", "REWRITE"]).unwrap();
-    }
-    for octet in 21..24 {
-        let old = nodes.remove(0);
-        let (port, (_, dir)) = (old.port, old.stop(rustix::process::Signal::TERM));
-        nodes.push(start(octet).port(port).try_start_in(dir).expect("it starts"));
-        for node in &nodes {
-            expect(node, "CLUSTER INFO", "cluster_state", "ok");
-            expect(node, "INFO replication", "lossless_serving", "1");
-        }
-    }
-}
-
-#[test]
 fn a_name_in_cluster_announce_ip_forms_a_cluster() {
     let start = |_| node(1).args(&["--cluster-announce-ip", "localhost"]).start();
     let nodes: Vec<Server> = (0..3).map(start).collect();

@@ -1,18 +1,26 @@
 //! `holdfast lossless`, and lossless mode in `cluster`, `up` and `doctor`.
 
 mod conversion;
+mod earlier_releases;
 mod recovery;
 
 use crate::support::admin::Nodes;
 use crate::support::cluster::{NODES, Up};
-use crate::support::dashboard::local;
-use crate::support::lossless_tools::{enable_by_directives, lossless, primary};
+use crate::support::lossless_tools::{lossless, primary, replica};
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
+use std::fs;
 use testkit::client::{Client, show};
-use testkit::{Program, Server, ServerOptions, cluster, ports, until, wait_until};
+use testkit::lossless::enable;
+use testkit::{Program, Server, ServerOptions, cluster, ports, wait_until};
 
 const ON: (i32, &str) = (0, "Lossless mode is on.");
+
+/// Declares all these cluster nodes as a deployment, whose manager then leaves them to the test.
+fn enable_and_pause(nodes: &Nodes, shards: usize) {
+    enable("shop", shards, &Vec::from_iter(&nodes.nodes), &[]).unwrap();
+    nodes.nodes.iter().for_each(|node| node.client().ok("CONFIG SET deployment-paused yes"));
+}
 
 /// The lossless mode of each shard with keys.
 fn shards(port: u16) -> Vec<Value> {
@@ -23,12 +31,18 @@ fn shards(port: u16) -> Vec<Value> {
 #[test]
 fn a_primary_keeps_its_shard_on_another_port() {
     let (server, witnesses) = (primary(), [(); 3].map(|()| Server::start()));
-    enable_by_directives(&[&server], &witnesses.each_ref());
+    let second = replica(Program::Holdfast, &server);
+    enable("shop", 1, &[&server, &second], &witnesses.each_ref()).unwrap();
+    drop(second);
     assert_eq!(server.client().line("SET a 1"), "+OK");
     let shard = server.client().info("lossless_shard");
     assert_eq!(server.client().call(&["CONFIG", "SET", "save", "60 1"]), "+OK");
+    let directives = fs::read_to_string(server.config_file()).unwrap();
+    let directives = directives.lines().filter(|line| line.starts_with("deployment-"));
+    let directives = Vec::from_iter(directives).join("\n") + "\nappendonly no";
     let (_, dir) = server.stop(Signal::TERM);
-    let moved = ServerOptions::new(Program::Holdfast).try_start_in(dir).unwrap();
+    let moved =
+        ServerOptions::new(Program::Holdfast).config(&directives).try_start_in(dir).unwrap();
     wait_until("it is elected", || moved.client().line("GET a") == "1");
     assert_eq!(moved.client().info("lossless_shard"), shard);
 }
@@ -65,47 +79,23 @@ fn the_mode_of_an_unreachable_shard_is_reported_as_unknown() {
 }
 
 #[test]
-fn a_replica_that_the_cluster_has_forgotten_is_not_elected() {
-    let mut nodes = Nodes::start(Program::Holdfast, 5);
-    let (forgotten, other, primaries) = (3, 4, [0, 1, 2].map(|node| nodes.at(node)).join(" "));
-    nodes.expect(0, &format!("create --yes {primaries}"), "All 16384 slots covered");
-    let info = |node: u16, name| Client::connect(nodes.port + node).info(name);
-    for node in [forgotten, other] {
-        let line =
-            format!("add-node {} {} --master-id {}", nodes.at(node), nodes.at(0), nodes.id(0));
-        nodes.expect(0, &line, "New node added correctly");
-    }
-    let all = Vec::from_iter(&nodes.nodes);
-    all.iter().for_each(|node| node.client().ok("CONFIG SET lossless-lease 3000"));
-    enable_by_directives(&all, &all[..3]);
-    let forget = format!("CLUSTER FORGET {}", nodes.id(forgotten));
-    for node in [0, 1, 2, other] {
-        nodes.query(node, &forget);
-    }
-    wait_until("it has left the set", || info(forgotten, "lossless_in_sync") == "0");
-    // As in Redis, it goes on replicating.
-    wait_until("a write", || nodes.query(0, "SET b 1") == "+OK");
-    wait_until("it has the write", || nodes.query(forgotten, "DBSIZE") == ":1");
-    wait_until("the other one is in sync", || info(other, "lossless_in_sync") == "1");
-    nodes.nodes[0].process.kill();
-    wait_until("the other one serves", || nodes.query(other, "GET b") == "1");
-}
-
-#[test]
 fn a_busy_primary_is_kept_and_a_suspended_one_is_replaced_until_a_rebalance() {
-    let port = ports::reserve_range(4);
+    let port = ports::reserve_range(6);
     let start = |(port, zone)| {
         let options = ServerOptions::new(Program::Holdfast).port(port).cluster_node(3_600_000);
-        options.args(&["--enable-debug-command", "yes", "--availability-zone", zone]).start()
+        let options = options.args(&["--enable-debug-command", "yes", "--lossless-lease", "3000"]);
+        options.args(&["--availability-zone", zone]).start()
     };
-    let nodes = Nodes { port, nodes: (port..).zip(["a", "b", "c", "b"]).map(start).collect() };
+    let zones = ["a", "b", "c", "b", "c", "a"];
+    let nodes = Nodes { port, nodes: (port..).zip(zones).map(start).collect() };
     let primaries = [0, 1, 2].map(|node| nodes.at(node)).join(" ");
     nodes.expect(0, &format!("create --yes {primaries}"), "All 16384 slots covered");
-    let add = format!("add-node {} {} --master-id {}", nodes.at(3), nodes.at(0), nodes.id(0));
-    nodes.expect(0, &add, "New node added correctly");
-    let all = Vec::from_iter(&nodes.nodes);
-    all.iter().for_each(|node| node.client().ok("CONFIG SET lossless-lease 3000"));
-    enable_by_directives(&all, &all[..3]);
+    for primary in 0..3 {
+        let (replica, id) = (nodes.at(primary + 3), nodes.id(primary));
+        let add = format!("add-node {replica} {} --master-id {id}", nodes.at(0));
+        nodes.expect(0, &add, "New node added correctly");
+    }
+    enable_and_pause(&nodes, 3);
     let info = |node: usize, name| nodes.nodes[node].client().info(name);
     wait_until("the replica is in sync", || info(0, "lossless_copies") == "2");
     wait_until("the replica watches the lease", || info(3, "lossless_witness_failover") == "1");
@@ -128,25 +118,28 @@ fn a_busy_primary_is_kept_and_a_suspended_one_is_replaced_until_a_rebalance() {
 
 #[test]
 fn a_new_primary_takes_no_slot_until_it_has_founded_its_shard() {
-    let (nodes, mut witness) = (Nodes::cluster(Program::Holdfast, 4), Server::start());
-    nodes.expect(0, &format!("add-node {} {}", nodes.at(3), nodes.at(0)), "added correctly");
-    let all = Vec::from_iter(&nodes.nodes);
-    enable_by_directives(&all, &[all[0], all[1], &witness]);
+    let mut nodes = Nodes::cluster(Program::Holdfast, 7);
+    for node in 3..7 {
+        nodes.expect(0, &format!("add-node {} {}", nodes.at(node), nodes.at(0)), "added correctly");
+    }
+    enable_and_pause(&nodes, 3);
+    let is_spare =
+        |node: &u16| Client::connect(nodes.port + node).info("deployment_role") == "spare";
+    let spare = (3..7).find(is_spare).expect("a spare");
     let import = format!("CLUSTER SETSLOT 0 IMPORTING {}", nodes.id(0));
-    until("it knows the owner", || {
-        nodes.query(3, "CLUSTER INFO").contains("state:ok").then_some(())
-    });
-    witness.process.kill();
-    for command in [&import, &format!("CLUSTER SETSLOT 0 NODE {}", nodes.id(3))] {
-        let reply = nodes.query(3, command);
+    let witness = nodes.at(2);
+    assert!(nodes.query(spare, "CONFIG GET lossless-witnesses").contains(&witness));
+    nodes.nodes[2].process.kill();
+    for command in [&import, &format!("CLUSTER SETSLOT 0 NODE {}", nodes.id(spare))] {
+        let reply = nodes.query(spare, command);
         assert!(
-            reply.starts_with("-ERR Cannot take a slot") && reply.contains(&local(witness.port)),
+            reply.starts_with("-ERR Cannot take a slot") && reply.contains(&witness),
             "{reply}"
         );
     }
-    witness.restart();
-    assert_eq!(nodes.query(3, &import), "+OK");
-    assert_ne!(Client::connect(nodes.port + 3).info("lossless_shard"), "");
+    nodes.nodes[2].restart();
+    wait_until("it founds its shard", || nodes.query(spare, &import) == "+OK");
+    assert_ne!(Client::connect(nodes.port + spare).info("lossless_shard"), "");
 }
 
 #[test]

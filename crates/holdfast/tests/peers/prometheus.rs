@@ -52,8 +52,9 @@ fn processes() -> [Monitored; 6] {
     let replica = Monitored::with(&["--replicaof", "127.0.0.1", &port.to_string()]);
     let node = Monitored::start(ServerOptions::new(Program::Holdfast).cluster_node(15_000));
     let sentinel = Monitored::start(monitor(&primary.server, 1, ""));
-    let witnesses = [&primary.server, &replica.server, &sentinel.server];
-    lossless::enable(&primary.server, witnesses).expect("lossless mode");
+    let witness = Server::start();
+    let servers = [&primary.server, &replica.server];
+    lossless::enable("store", 1, &servers, &[&witness]).expect("a deployment");
     let proxy = Monitored::run(|arguments| {
         Server::run(TestDir::new(), |dir, own| {
             let servers = format!("redis: true\n  servers:\n   - 127.0.0.1:{port}:1");

@@ -1,7 +1,7 @@
 //! The password changes at run time. Replication, restarts and failovers work with the new one.
 
 use crate::harness::{
-    Deployment, NEW_PASSWORD, PASSWORD, SERVER_USERS, Security, Topology, connect,
+    Deployment, NEW_PASSWORD, PASSWORD, SERVER_USERS, Security, Topology, connect, is_lossless,
     test_each_topology,
 };
 
@@ -9,6 +9,12 @@ fn rotate_password(topology: Topology) {
     let mut deployment = Deployment::start(topology);
     let security = Security::selected();
     match security {
+        Security::Password if is_lossless() => {
+            run_on_servers(&deployment, &format!("ACL SETUSER default >{NEW_PASSWORD}"));
+            run_on_servers(&deployment, &format!("CONFIG SET masterauth {NEW_PASSWORD}"));
+            update_sentinels(&deployment);
+            run_on_servers(&deployment, &format!("CONFIG SET requirepass {NEW_PASSWORD}"));
+        }
         Security::Password => {
             let set = format!("CONFIG SET masterauth {NEW_PASSWORD} requirepass {NEW_PASSWORD}");
             run_on_servers(&deployment, &set);

@@ -1,6 +1,6 @@
 //! FLUSHALL on every primary, while one replica is disconnected and the others are not.
 
-use crate::harness::{Deployment, Topology, test_each_topology};
+use crate::harness::{Deployment, Topology, test_each_topology, wait_for};
 use rustix::process::Signal;
 
 fn wipe(topology: Topology) {
@@ -8,7 +8,11 @@ fn wipe(topology: Topology) {
     let shards = deployment.quiesce();
     let away = &deployment.servers[shards[0].replicas[0]];
     away.server.process.signal(Signal::STOP);
-    deployment.servers[shards[0].primary].run("CLIENT KILL TYPE replica");
+    let primary = &deployment.servers[shards[0].primary];
+    primary.run("CLIENT KILL TYPE replica");
+    if primary.info("min_slaves_good_slaves").is_ok_and(|count| !count.is_empty()) {
+        wait_for("the other replica to return", || primary.check("min_slaves_good_slaves", "1"));
+    }
     overflow_backlog(&deployment, shards[0].primary, shards[0].slots[0]);
     for shard in &shards {
         deployment.servers[shard.primary].run("FLUSHALL");

@@ -37,8 +37,8 @@ impl Up {
 
     /// Starts it without waiting. A cluster is a manual one, which a test can reshape.
     pub(crate) fn spawn(dir: TestDir, port: u16, options: &[&str]) -> Self {
-        let is_cluster = !options.iter().any(|word| ["--sentinel", "--replica-set"].contains(word));
-        let manual: &[&str] = if is_cluster { &["--manual"] } else { &[] };
+        let is_other = |word: &&str| ["--sentinel", "--replica-set", "--lossless"].contains(word);
+        let manual: &[&str] = if !options.iter().any(is_other) { &["--manual"] } else { &[] };
         Self::spawn_as_given(dir, port, &[manual, options].concat())
     }
 

@@ -2,7 +2,7 @@
 
 use super::dashboard::local;
 use super::replication::linked;
-use testkit::{Outcome, Program, Server, ServerOptions, holdfast_command, wait_until};
+use testkit::{Outcome, Program, Server, ServerOptions, holdfast_command};
 
 /// Runs `holdfast lossless ACTION`, asserts its exit status and that it prints `text`, and returns
 /// its standard output.
@@ -32,17 +32,4 @@ pub(crate) fn replica(program: Program, primary: &Server) -> Server {
     let replica = ServerOptions::new(program).config(&directive).start();
     linked(&replica);
     replica
-}
-
-/// Enables lossless mode on these servers by its directives, without a deployment, and saves it.
-pub(crate) fn enable_by_directives(servers: &[&Server], witnesses: &[&Server]) {
-    let is_replica = |server: &Server| server.client().info("role") == "slave";
-    for primary in servers.iter().filter(|server| !is_replica(server)) {
-        testkit::lossless::enable(primary, witnesses.iter().copied()).expect("lossless mode");
-    }
-    for server in servers {
-        let is_in_sync = || server.client().info("lossless_in_sync") == "1";
-        wait_until("the replica is in sync", || !is_replica(server) || is_in_sync());
-        server.client().line("CONFIG REWRITE");
-    }
 }

@@ -132,8 +132,6 @@ fn ping(args: &[&[u8]], session: &mut Session, reply: &mut Reply<'_>) {
     let listens = session.closed_gates & crate::gate::UNSUBSCRIBED != 0;
     match args {
         [_] | [_, _] if listens => {
-            let note = wire::sentinel::FOLLOWS_WITNESSES.as_bytes();
-            session.modes.follows_witnesses |= args.get(1) == Some(&note);
             let heartbeat = args.get(1).and_then(|text| wire::sentinel::Heartbeat::parse(text));
             session.modes.heartbeat = heartbeat.or(session.modes.heartbeat);
             reply.array(2);

@@ -334,8 +334,6 @@ pub struct Modes {
     pub replays: bool,
     /// Redirects and the topology name TLS ports, as for a client that is connected with TLS.
     pub tls: bool,
-    /// It is a Sentinel that has sent [`FOLLOWS_WITNESSES`](wire::sentinel::FOLLOWS_WITNESSES).
-    pub follows_witnesses: bool,
     /// It is a Sentinel, and this is its last heartbeat.
     pub heartbeat: Option<wire::sentinel::Heartbeat>,
     /// It has asked for the state of the deployment, so it does not depend on this server's role.

@@ -16,10 +16,6 @@ pub const ELECTION_NOTICE: &str = "elected";
 /// Published in the same way when a server joins or leaves a lossless shard or its in-sync set.
 pub const STANDING_NOTICE: &str = "lossless";
 
-/// The argument of a PING on the connection that is subscribed to [`HELLO_CHANNEL`]: this Sentinel
-/// adopts a primary that the witnesses have elected. Every Sentinel's ACL user may send PING.
-pub const FOLLOWS_WITNESSES: &str = "follows-witnesses";
-
 /// The argument of the PING that a Sentinel keeps sending to the primary on that connection. From
 /// its absence, the primary learns that it may be replaced.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -1,12 +1,11 @@
 //! A server's relation to lossless mode and to its deployment, and the only function that changes
 //! it. Directives and files are inputs; [`Mode::requirement`] is the result.
 //!
-//! | replication | `RequireLossless` | `BeginEnabling` | `DropLossless` | `Enroll` | `LeaveShard` |
-//! |---|---|---|---|---|---|
-//! | asynchronous | founding | enabling | | enrolled | |
-//! | enabling | | | asynchronous | enrolled | |
-//! | founding | | | asynchronous, unless a member | enrolled | |
-//! | enrolled | | | | | founding |
+//! | replication | `RequireLossless` | `DropLossless` | `Enroll` | `LeaveShard` |
+//! |---|---|---|---|---|
+//! | asynchronous | founding | | enrolled | |
+//! | founding | | asynchronous, unless a member | enrolled | |
+//! | enrolled | | | | founding |
 //!
 //! | placement | `Declare` | `FindHistory` | `MeetDeployment` | `Join` | `Forget` |
 //! |---|---|---|---|---|---|
@@ -16,8 +15,9 @@
 //! | waiting | | | | member, or founder | |
 //! | member, founder | | | | member, or founder | in use, or unknown |
 //!
-//! An empty cell changes nothing. A member is never asynchronous, and an enrolled server is never a
-//! founder. `Supersede` applies in any state, and only `Readmit` and `Forget` undo it.
+//! An empty cell changes nothing. A member is never asynchronous, an undeclared server always is,
+//! and an enrolled server is never a founder. `Supersede` applies in any state, and only `Readmit`
+//! and `Forget` undo it.
 
 /// The mode of a server. Every process starts asynchronous and undeclared.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -31,8 +31,6 @@ pub struct Mode {
 enum Replication {
     #[default]
     Asynchronous,
-    /// CONFIG SET is founding a shard. Until that succeeds, the server serves as before.
-    Enabling,
     /// It must be lossless, and is in no shard.
     Founding,
     /// It is in a shard.
@@ -87,11 +85,9 @@ impl Supersession {
 /// What changes a mode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ModeChange {
-    /// `lossless yes`.
+    /// It starts with `lossless yes`, which it has saved as a member.
     RequireLossless,
-    /// CONFIG SET `lossless yes` on a primary that serves data.
-    BeginEnabling,
-    /// `lossless no`, the disabling of the server's shard, or a failure to enable the mode.
+    /// Its shard has ended, or its primary has left that shard.
     DropLossless,
     /// The server has the record of a shard.
     Enroll,
@@ -168,16 +164,18 @@ impl Mode {
             _ => self.supersession,
         };
         assert!(self.is_lossless() || !self.is_member(), "an asynchronous member after {change:?}");
+        assert!(self.is_declared() || !self.is_lossless(), "no deployment after {change:?}");
     }
 
     fn placement_after(self, change: ModeChange) -> Placement {
         use ModeChange::{Declare, FindHistory, Forget, Join, MeetDeployment, Undeclare};
         use Placement::{Founder, InUse, Member, Undeclared, Unknown, Waiting};
+        let is_enrolled = self.replication == Replication::Enrolled;
         match (self.placement, change) {
             (Undeclared, Declare { is_running: false }) => Unknown,
             (Undeclared, Declare { is_running: true }) | (Unknown, FindHistory) => InUse,
             (Unknown | InUse, MeetDeployment) => Waiting,
-            (Unknown | InUse | Waiting, Undeclare) => Undeclared,
+            (Unknown | InUse | Waiting, Undeclare) if !is_enrolled => Undeclared,
             (_, Join { is_founder: true }) => Founder,
             (_, Join { is_founder: false }) => Member,
             (Member | Founder, Forget { is_spare: true }) => Unknown,
@@ -187,14 +185,13 @@ impl Mode {
     }
 
     fn replication_after(self, change: ModeChange) -> Replication {
-        use ModeChange::{BeginEnabling, DropLossless, Enroll, Forget, Join};
-        use ModeChange::{LeaveShard, RequireLossless};
-        use Replication::{Asynchronous, Enabling, Enrolled, Founding};
+        use ModeChange::{DropLossless, Enroll, Forget, Join};
+        use ModeChange::{LeaveShard, RequireLossless, Undeclare};
+        use Replication::{Asynchronous, Enrolled, Founding};
         match (self.replication, change) {
-            (Asynchronous, BeginEnabling) => Enabling,
             (Asynchronous, RequireLossless) | (Enrolled, LeaveShard) => Founding,
-            (Asynchronous | Enabling, Join { .. }) => Founding,
-            (Enabling | Founding, DropLossless) if !self.is_member() => Asynchronous,
+            (Asynchronous, Join { .. }) => Founding,
+            (Founding, DropLossless | Undeclare) if !self.is_member() => Asynchronous,
             (_, Enroll) => Enrolled,
             (_, Forget { .. }) => Asynchronous,
             (unchanged, _) => unchanged,
@@ -206,18 +203,18 @@ impl Mode {
     #[inline]
     pub fn requirement(self, position: Position) -> Requirement {
         use Placement::{Founder, InUse, Undeclared};
-        use Replication::{Asynchronous, Enabling, Enrolled, Founding};
+        use Replication::{Asynchronous, Enrolled, Founding};
         let Position { is_replica, is_clustered, has_slots } = position;
         match (self.replication, self.placement) {
             _ if self.supersession.is_some() => Requirement::Operator,
             _ if is_replica => Requirement::Nothing,
             (Enrolled, _) => Requirement::Lease,
-            (Asynchronous | Enabling, Undeclared | InUse) => Requirement::Nothing,
+            (Asynchronous, Undeclared | InUse) => Requirement::Nothing,
             // A cluster node's slots are its role, and without any it has no key to write.
-            (Asynchronous | Enabling, _) if is_clustered => Requirement::Nothing,
+            (Asynchronous, _) if is_clustered => Requirement::Nothing,
             (Founding, _) if is_clustered && !has_slots => Requirement::Nothing,
             (Founding, _) if is_clustered => Requirement::Shard,
-            (Founding, Undeclared | Founder) => Requirement::Shard,
+            (Founding, Founder) => Requirement::Shard,
             _ => Requirement::Placement,
         }
     }
@@ -225,11 +222,6 @@ impl Mode {
     /// The value of the directive `lossless`.
     pub fn is_lossless(self) -> bool {
         self.replication != Replication::Asynchronous
-    }
-
-    /// Whether CONFIG SET is enabling lossless mode.
-    pub fn is_enabling(self) -> bool {
-        self.replication == Replication::Enabling
     }
 
     /// Whether the server has the `deployment-*` directives.
@@ -274,17 +266,15 @@ mod tests {
 
     #[test]
     fn a_primary_needs_what_its_history_implies() {
-        let cases: [(&[ModeChange], Requirement); 14] = [
+        let cases: [(&[ModeChange], Requirement); 12] = [
             (&[], Requirement::Nothing),
-            (&[RequireLossless], Requirement::Shard),
-            (&[BeginEnabling], Requirement::Nothing),
-            (&[BeginEnabling, Enroll], Requirement::Lease),
-            (&[Enroll, DropLossless], Requirement::Lease),
-            (&[Enroll, LeaveShard], Requirement::Shard),
-            (&[Enroll, LeaveShard, DropLossless], Requirement::Nothing),
+            (&[START, Enroll, DropLossless], Requirement::Lease),
+            (&[START, FindHistory, Enroll, LeaveShard], Requirement::Placement),
+            (&[START, FindHistory, Enroll, LeaveShard, DropLossless], Requirement::Nothing),
+            (&[START, RequireLossless, Undeclare], Requirement::Nothing),
             (&[START], Requirement::Placement),
             (&[START, FindHistory], Requirement::Nothing),
-            (&[RequireLossless, START, FindHistory], Requirement::Placement),
+            (&[START, RequireLossless, FindHistory], Requirement::Placement),
             (&[START, FindHistory, MeetDeployment, FindHistory], Requirement::Placement),
             (&[START, Join { is_founder: true }], Requirement::Shard),
             (&[START, Join { is_founder: true }, Enroll, LeaveShard], Requirement::Placement),
@@ -299,7 +289,6 @@ mod tests {
     fn only_lossless_forget_lets_a_member_or_a_superseded_server_write_without_a_lease() {
         let changes = [
             RequireLossless,
-            BeginEnabling,
             DropLossless,
             Enroll,
             LeaveShard,
@@ -310,13 +299,14 @@ mod tests {
             JOIN,
             Join { is_founder: true },
         ];
-        let mut modes = [after(&[JOIN]), after(&[Supersede(Supersession::Recovery)])].to_vec();
+        let mut modes =
+            [after(&[JOIN]), after(&[START, Supersede(Supersession::Recovery)])].to_vec();
         let mut checked = 0;
         while let Some(&mode) = modes.get(checked) {
             for position in [PRIMARY, OWNER] {
                 assert_ne!(mode.requirement(position), Requirement::Nothing, "{mode:?}");
             }
-            for change in changes {
+            for change in changes.into_iter().filter(|_| mode.is_declared()) {
                 let mut next = mode;
                 next.change(change);
                 modes.extend((!modes.contains(&next)).then_some(next));
@@ -329,7 +319,10 @@ mod tests {
     fn a_superseded_replica_serves_no_reads_until_it_is_readmitted() {
         let replica = Position { is_replica: true, ..PRIMARY };
         let stop = Supersede(Supersession::Recovery);
-        assert_eq!(after(&[Enroll, stop]).requirement(replica), Requirement::Operator);
-        assert_eq!(after(&[Enroll, stop, Readmit]).requirement(replica), Requirement::Nothing);
+        assert_eq!(after(&[START, Enroll, stop]).requirement(replica), Requirement::Operator);
+        assert_eq!(
+            after(&[START, Enroll, stop, Readmit]).requirement(replica),
+            Requirement::Nothing
+        );
     }
 }

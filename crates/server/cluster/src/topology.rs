@@ -214,8 +214,6 @@ pub struct Topology {
     pub ok: bool,
     /// This node is a restarted primary whose data may be stale, so no replica may sync from it.
     pub recovering: bool,
-    /// Some primary with slots runs Redis or Valkey, and votes without regard to lossless mode.
-    pub has_foreign_voters: bool,
     /// No node is known to be a Redis or Valkey node, so a lossless shard may fail over when its
     /// lease lapses.
     pub has_witness_failover: bool,

@@ -13,7 +13,7 @@ use crate::address::Address;
 use crate::data_term::DataTerm;
 use crate::facts::{Facts, Identity, Role};
 use crate::id::{CopyId, ShardId, Term};
-use crate::message::{ANY_NAME, LEASE, Request};
+use crate::message::{LEASE, Request};
 use crate::presence::{Position, Twin};
 use crate::record::{MAX_FORMER, Member, Record};
 use crate::rule::Rule;
@@ -74,8 +74,6 @@ pub enum Failure {
     PrimaryServing,
     /// The replica's primary is not of its shard.
     ForeignPrimary,
-    /// The witnesses have a shard that may be this server's, under an earlier address.
-    OtherShard,
     /// Too few witnesses have answered.
     NoWitnesses,
     /// The server's data or state file was not ready.
@@ -94,7 +92,6 @@ impl fmt::Display for Failure {
                  To detach this replica, send it LOSSLESS FORGET first"
             }
             Failure::ForeignPrimary => "this node does not have the data of its primary's shard",
-            Failure::OtherShard => "the witnesses have a shard that does not name this node",
             Failure::NoWitnesses => "too few witnesses have answered",
             Failure::Rewound => "this node has been the primary since its files were written",
             Failure::NotReady => "this node is still loading or writing its files",
@@ -326,18 +323,9 @@ impl Election {
             }
             (*request, self.since) = (Some(Request::Find { names, except: except.clone() }), now);
         }
-        // An interrupted enabling has left it, and the server has been asynchronous since.
-        let is_abandoned = |record: &Record| {
-            facts.is_enabling && record.version == 0 && record.has_member(&me.name())
-        };
-        let is_any = matches!(request, Some(Request::Find { names, .. }) if names[0] == ANY_NAME);
         // Its founder may yet abandon a first record, which would leave this server behind.
         let is_foreign = |record: &Record| record.version == 0 && !record.has_member(&me.name());
-        let found = views.records().filter(|record| !is_abandoned(record));
-        if let Some(record) = found.min_by_key(|record| is_foreign(record)) {
-            if is_any {
-                return Progress::Failed(Failure::OtherShard);
-            }
+        if let Some(record) = views.records().min_by_key(|record| is_foreign(record)) {
             if is_foreign(record) && !matches!(self.motive, Motive::Takeover { .. }) {
                 // The fastest witness may be the one that lacks a later record.
                 let is_final = 2 * views.answers().count() > witnesses.len();
@@ -356,13 +344,6 @@ impl Election {
         };
         if let Some((a, b)) = duplicate(&set) {
             return Progress::Failed(Failure::SameWitness(a, b));
-        }
-        // A primary that has lost its files and its address must not serve next to its shard.
-        if self.motive == Motive::Vacancy && !facts.is_enabling && me.node_id.is_none() && !is_any {
-            let names = vec![ANY_NAME.into(), me.name()];
-            let any = Request::Find { names, except: except.clone() };
-            (*request, self.since) = (Some(any), now + Span(1));
-            return Progress::Waiting;
         }
         self.is_founding = true;
         if facts.acknowledged.is_none() {

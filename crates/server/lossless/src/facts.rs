@@ -42,12 +42,10 @@ pub struct Facts<'f> {
     pub min_replicas: usize,
     /// Replies are waiting for a commit.
     pub has_held_replies: bool,
-    /// `lossless yes`, on a primary that would serve data: it needs a shard.
+    /// It is a member that would serve data, and is in no shard.
     pub needs_shard: bool,
     /// Its data is settled, so it may found a shard if the witnesses know none.
     pub may_found: bool,
-    /// It serves asynchronously while the operator enables the mode.
-    pub is_enabling: bool,
     /// Writes are paused, perhaps for a failover that will wait for the end of the lease.
     pub is_paused: bool,
     /// The state of its disk.
@@ -77,7 +75,6 @@ impl<'f> Facts<'f> {
             has_held_replies: false,
             needs_shard: false,
             may_found: false,
-            is_enabling: false,
             is_paused: false,
             disk: Disk::default(),
         }
@@ -110,7 +107,7 @@ pub enum Role<'f> {
         is_linked: bool,
         /// The primary has lost its copy, and the configuration lets this replica replace it.
         is_invited: bool,
-        /// It replaces its primary when the lease lapses, ahead of a cluster or Sentinels.
+        /// It replaces its primary when the lease lapses, ahead of a cluster.
         watches_lease: bool,
     },
 }

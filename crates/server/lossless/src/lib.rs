@@ -16,7 +16,6 @@
 #![forbid(unsafe_code)]
 
 mod address;
-mod capacity;
 mod data_term;
 mod election;
 pub mod entries;
@@ -45,7 +44,6 @@ mod witness;
 mod witness_service;
 
 pub use address::{Address, parse_witnesses};
-pub use capacity::MemoryUse;
 pub use data_term::DataTerm;
 pub use election::{Failure, Motive};
 pub use facts::{Facts, Identity, ReplicaProgress, Role};

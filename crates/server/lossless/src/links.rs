@@ -51,7 +51,7 @@ pub struct LinkOptions {
     pub tls: bool,
     /// `bind-source-addr`, if it is an address.
     pub source: Option<IpAddr>,
-    /// The credentials to try, in order. Servers and Sentinels often have different ones.
+    /// The credentials to try, in order.
     pub credentials: Vec<Credentials>,
 }
 
@@ -324,9 +324,7 @@ fn describe(line: &str) -> String {
     let is_unsupported = ["ERR unknown command", "ERR Unrecognized REPLCONF", "ERR syntax error"];
     if error.is_empty() || is_unsupported.iter().any(|start| error.starts_with(start)) {
         // Redis and an older witness reject a request with the same errors.
-        format!(
-            "it is not a Holdfast server or Sentinel that supports lossless mode, or it {TOO_OLD}"
-        )
+        format!("it is not a Holdfast server that supports lossless mode, or it {TOO_OLD}")
     } else if error.starts_with("NOAUTH") {
         "authentication failed; set lossless-witness-password".into()
     } else {

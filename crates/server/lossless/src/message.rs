@@ -11,8 +11,6 @@ use std::ops::RangeInclusive;
 pub const LEASE: Span = Span::secs(1);
 /// The durations that a request may state, in milliseconds. An election must outlast a lease.
 pub const LEASE_RANGE_MS: RangeInclusive<u64> = 100..=3000;
-/// In a FIND request, matches every shard outside a cluster that does not have the other name.
-pub(crate) const ANY_NAME: &str = "*";
 
 /// Precedes the sender's presence at the end of a request.
 const FROM: &str = "FROM";

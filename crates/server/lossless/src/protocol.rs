@@ -106,8 +106,6 @@ pub struct Protocol {
     poll: Span,
     /// This replica reads the record whenever a lease that it has seen is due to end.
     watches_lease: bool,
-    /// The last election failed with [`Failure::OtherShard`].
-    has_met_other_shard: bool,
     /// The copy and term with which this process was last the primary. Unlike a restarted process,
     /// it has everything that it sent to its replicas.
     led: Option<(CopyId, Term)>,
@@ -164,7 +162,6 @@ impl Protocol {
             quiet_until: Instant(0),
             poll: FAST_POLL,
             watches_lease: false,
-            has_met_other_shard: false,
             led: None,
             interrupted: None,
             rivals_until: Instant(0),
@@ -191,11 +188,6 @@ impl Protocol {
     /// The witnesses of the known records that do not answer at any address.
     pub fn missing_witnesses(&self) -> impl Iterator<Item = &WitnessRef> {
         self.known_witnesses().filter(|witness| self.views.of(witness).is_none())
-    }
-
-    /// Whether another witness answers at this one's address.
-    pub fn is_replaced(&self, witness: &WitnessRef) -> bool {
-        self.views.at(&witness.address).is_some_and(|answer| answer.reply.witness != witness.id)
     }
 
     fn known_witnesses(&self) -> impl Iterator<Item = &WitnessRef> {
@@ -254,11 +246,6 @@ impl Protocol {
     /// Whether the election in progress is about to found a shard, or is doing so.
     pub fn is_founding(&self) -> bool {
         self.election().is_some_and(|election| election.is_founding)
-    }
-
-    /// Whether a server without a shard founds none, because it may belong to an existing one.
-    pub fn has_met_other_shard(&self) -> bool {
-        self.has_met_other_shard
     }
 
     /// Until when no other copy can be serving. Replies may be sent only before then.
@@ -571,10 +558,6 @@ impl Protocol {
                 self.interrupted =
                     election.storing().filter(|_| is_automatic).map(|record| record.term);
                 self.step_down();
-                self.has_met_other_shard = failure == Failure::OtherShard;
-                if self.has_met_other_shard {
-                    self.forget_answers();
-                }
                 // Random, so that two candidates do not outbid each other forever.
                 let pause = if failure == Failure::Superseded { ELECTION_TIME } else { RANK_DELAY };
                 self.quiet_until = now + pause + Span(self.rng.below(pause.0));

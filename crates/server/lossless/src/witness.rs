@@ -2,7 +2,7 @@
 
 use crate::entries;
 use crate::id::{ShardId, Term, WitnessId};
-use crate::message::{ANY_NAME, LEASE, Reply, Request};
+use crate::message::{LEASE, Reply, Request};
 use crate::presence::{Attendance, Presence, Register};
 use crate::record::{Member, Record};
 use crate::rule::Rule;
@@ -211,16 +211,13 @@ impl Witness {
 
     /// The enabled shard that names one of these servers, preferably as a member, and recently.
     fn find(&self, names: &[String], except: &[ShardId]) -> Option<ShardId> {
-        let is_any = names.iter().any(|name| name == ANY_NAME);
         let matches = self.shards.values().filter_map(|shard| {
             let record = shard.record.as_ref().filter(|_| !shard.is_retired())?;
-            let is_named = names.iter().any(|name| record.names(name));
-            let is_other = !is_named && record.primary().identity.node_id.is_none();
-            (if is_any { is_other } else { is_named }).then_some((shard.recency, record))
+            names.iter().any(|name| record.names(name)).then_some((shard.recency, record))
         });
         let latest = matches.clone().map(|(recency, _)| recency).max()?;
         // A server that has moved on from a first record has abandoned it.
-        let current = matches.filter(|(at, record)| record.version > 0 || *at == latest || is_any);
+        let current = matches.filter(|(at, record)| record.version > 0 || *at == latest);
         let usable =
             current.filter(|(_, record)| record.is_enabled && !except.contains(&record.shard));
         let is_member = |record: &Record| names.iter().any(|name| record.has_member(name));

@@ -1,4 +1,4 @@
-//! Answers `REPLCONF WITNESS` on a server or Sentinel, from `witness-PORT.conf`.
+//! Answers `REPLCONF WITNESS` from `witness-PORT.conf`.
 //!
 //! The file is first read when a request arrives, so a process that is nobody's witness has none.
 

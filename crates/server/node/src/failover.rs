@@ -7,7 +7,7 @@
 //! ```
 
 use crate::primary::ReplicaLinks;
-use lossless::MemoryUse;
+use authority::capacity::MemoryUse;
 use machine::{Instant, Level, Out, Span};
 use replication::Target;
 use session::Sessions;

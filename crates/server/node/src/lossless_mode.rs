@@ -4,20 +4,16 @@ mod copy;
 mod generation;
 mod held_replies;
 mod info;
-mod inviters;
 mod keeper_link;
 mod replicas;
 mod requests;
-mod roll_call;
 mod upstream;
 
 pub(crate) use generation::{GenerationOrder, GenerationStep};
 pub(crate) use held_replies::HeldReplies;
 pub(crate) use info::{InfoContext, supersession_reason};
-pub(crate) use inviters::Inviters;
 pub(crate) use requests::{Answer, Goal, Request};
-pub(crate) use roll_call::RollCall;
-pub(crate) use upstream::{Departure, Upstream};
+pub(crate) use upstream::Upstream;
 
 use crate::config::Config;
 use crate::file_owner::FileOwner;
@@ -171,7 +167,7 @@ impl LosslessMode {
         let path = config.pinned_path(&StateFile::file_name(config.main_port()));
         let submit = |op, out: &mut Out| FileOwner::Lossless.submit(op, out);
         self.file = Some(StateFile::open(path, file, submit, out));
-        if config.lossless.on {
+        if config.lossless.on && config.is_declared() {
             self.mode.change(ModeChange::RequireLossless);
         }
     }
@@ -196,6 +192,8 @@ impl LosslessMode {
         };
         result.map_err(|why| format!("Cannot use '{}': {why}", file.path()))?;
         let State { record, forgotten, membership, supersession, .. } = file.state().clone();
+        // Without the directives, the process has started only because no shard needs its copy.
+        let record = record.filter(|_| self.mode.is_declared());
         self.membership = membership;
         self.record_saved_former_ids();
         self.protocol = Protocol::new(record, forgotten, self.rng.next_u64());
@@ -255,9 +253,7 @@ impl LosslessMode {
             self.protocol.doubt_copy();
         }
         self.stage = Stage::Running;
-        if !self.is_enrolled() {
-            self.upstream.doubt_replicaof();
-        } else if !is_resumed {
+        if self.is_enrolled() && !is_resumed {
             let text = "Lossless mode: the loaded data may lack acknowledged writes, so this node \
                         is out of sync until it has replicated from an in-sync copy";
             out.log(Level::Notice, format_args!("{text}"));
@@ -273,12 +269,12 @@ impl LosslessMode {
         self.protocol.set_lease(Span::millis(config.lossless.lease));
         self.links.configure(config.witness_link_options());
         self.priority = config.takeover_priority();
-        if config.lossless.on
+        if self.mode.is_lossless()
             && let Some(record) = self.upstream.take_declined()
         {
             self.learn(record);
         }
-        if config.lossless.on || self.is_enrolled() {
+        if self.mode.is_lossless() {
             self.wake();
         }
     }
@@ -335,20 +331,7 @@ impl LosslessMode {
 
     /// Whether this replica may lack writes that lossless mode has acknowledged.
     pub(crate) fn is_out_of_sync(&self) -> bool {
-        if self.is_enrolled() { !self.is_in_sync() } else { self.upstream.may_lack_writes() }
-    }
-
-    /// The record, if this replica is in sync and its target is the record's primary.
-    pub(crate) fn record_of_primary(&self) -> Option<&Record> {
-        let record = self.protocol.record().filter(|_| self.is_in_sync())?;
-        let name = record.primary().identity.name();
-        (self.upstream.name() == name || self.upstream.followed() == Some(&name)).then_some(record)
-    }
-
-    /// Whether the record names this node as the primary before the current one.
-    pub(crate) fn is_predecessor(&self) -> bool {
-        let former = self.protocol.record().and_then(|record| record.former.first().cloned());
-        former.is_some() && former == self.identity.as_ref().map(Identity::name)
+        if self.is_enrolled() { !self.is_in_sync() } else { self.upstream.has_declined() }
     }
 
     /// Whether the record's primary has this node's name, though perhaps another copy.
@@ -470,12 +453,6 @@ impl LosslessMode {
         connected.map(|member: &Member| &member.identity.address).find(|address| accepts(address))
     }
 
-    /// The error that invites a replica to replace this node, with its address if that is known.
-    pub(crate) fn invitation(&self) -> String {
-        let address = self.identity.as_ref().map(|identity| format!(" at {}", identity.address));
-        format!("{}{}", replication::COPY_LOST, address.unwrap_or_default())
-    }
-
     /// This host's address as the witnesses see it.
     pub(crate) fn local_ip(&self) -> Option<std::net::IpAddr> {
         self.links.local_ip()
@@ -521,7 +498,7 @@ impl LosslessMode {
         self.protocol.search_at(candidates);
     }
 
-    /// Sets whether the cluster or the Sentinels accept a successor that has stood by itself.
+    /// Sets whether this replica may stand by itself when the lease lapses.
     pub(crate) fn allow_takeover(&mut self, is_allowed: bool) {
         self.watches_lease = is_allowed && self.priority != 0;
     }
@@ -584,11 +561,11 @@ impl LosslessMode {
         self.wake();
     }
 
-    /// Takes a record from the replication stream, unless this node has left that shard and has
-    /// not been told to return.
+    /// Takes a record from the replication stream, if this node is in a deployment. One that has
+    /// left the shard by LOSSLESS FORGET waits until the manager admits it again.
     pub(crate) fn offer(&mut self, record: Record) {
         let has_left = self.protocol.forgotten().contains(&record.shard) && !self.is_enrolled();
-        if has_left && !self.mode.is_lossless() && !self.upstream.may_rejoin() {
+        if !self.mode.is_declared() || has_left && !self.mode.is_lossless() {
             self.upstream.decline(Some(record));
         } else {
             self.learn(record);
@@ -688,7 +665,7 @@ impl LosslessMode {
     }
 
     fn facts(&mut self, situation: &Situation) -> (&mut Protocol, Facts<'_>) {
-        let (primary, is_enabling) = (self.upstream.name(), self.mode.is_enabling());
+        let primary = self.upstream.name();
         let facts = Facts {
             identity: self.identity.as_ref(),
             copy: self.copy.id(),
@@ -716,7 +693,6 @@ impl LosslessMode {
             has_held_replies: situation.has_held_replies,
             needs_shard: situation.needs_shard,
             may_found: situation.may_found,
-            is_enabling,
             is_paused: situation.is_paused,
             disk: situation.disk,
         };

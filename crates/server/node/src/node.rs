@@ -342,9 +342,9 @@ impl Node {
         self.certificates.log_warnings(now, out);
         self.recovery.begin(self.file_ids.next(), &self.config, out);
         self.open_history(out);
-        self.lossless.begin(self.file_ids.next(), &self.config, out);
         self.load_saved(now, out);
         self.configure_deployment(false, out);
+        self.lossless.begin(self.file_ids.next(), &self.config, out);
         // A member's role is in its state file.
         if !self.config.is_replica_set() {
             self.apply_replicaof(now, out);
@@ -742,8 +742,7 @@ impl Machine for Node {
                 let listened = self.listeners.resolved(token, addresses, &self.config, out);
                 self.handle_listen_outcome(listened, out);
             }
-            Event::Connected { conn, token, peer } => {
-                self.lossless.upstream_mut().on_connected(peer);
+            Event::Connected { conn, token, .. } => {
                 self.primary_link.connected(token, conn, now.mono, out);
             }
             Event::ConnectFailed { token, why } => {

@@ -440,7 +440,6 @@ pub(crate) fn link_options(
         recovering: returned,
         claim,
         copy,
-        record: None,
         primary_id: None,
         group: None,
     }

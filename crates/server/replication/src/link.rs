@@ -53,8 +53,6 @@ pub struct LinkOptions {
     pub claim: Option<Claim>,
     /// Its copy, if it is in lossless mode or configured for it.
     pub copy: Option<CopyReport>,
-    /// The record of its lossless shard, if that names the peer as the primary.
-    pub record: Option<String>,
     /// In a cluster, the node ID that the peer must have.
     pub primary_id: Option<String>,
     /// The argument of `REPLCONF group`: the group ID that the primary must have, or `-` for any.
@@ -68,16 +66,12 @@ pub struct ShardReport {
     pub record: Vec<u8>,
     /// It has rejected PSYNC because it cannot be the shard's primary any more.
     pub is_copy_lost: bool,
-    /// Its own address, if that rejection has named one.
-    pub address: Vec<u8>,
 }
 
 impl ShardReport {
     /// Takes the reply to PSYNC.
     fn on_answer(&mut self, line: &[u8]) {
         let after = |error: &str| line.strip_prefix(b"-")?.strip_prefix(error.as_bytes());
-        self.address =
-            after(COPY_LOST).and_then(|rest| rest.strip_prefix(b" at ")).unwrap_or(&[]).into();
         // A promoted server that restarts without its files knows only its old `replicaof`.
         self.is_copy_lost =
             after(COPY_LOST).is_some() || after(NO_PRIMARY_LINK).is_some() && self.record == b"OK";

@@ -1,7 +1,7 @@
 //! A Sentinel's client connections and command dispatch.
 
 use crate::sentinel::Sentinel;
-use machine::{Action, CloseReason, ConnId, Instant, Now, Out, Peer};
+use machine::{Action, ConnId, Instant, Now, Out, Peer};
 use session::acl::Violation;
 use session::{
     Awaited, ClientFilter, ClientStats, ClientType, Delivery, Handled, Mode, Replies,
@@ -10,6 +10,9 @@ use session::{
 use wire::command::{Command, CommandId};
 use wire::reply::Reply;
 use wire::request::{Batch, Limits, Progress};
+
+const NO_WITNESS: &str = "ERR A Sentinel can no longer be a witness. Run release 0.4.0 on it until \
+    holdfast lossless enable has turned the servers into a deployment";
 
 /// The maximum size of a request argument, in bytes.
 const MAX_BULK: u64 = 16 << 10;
@@ -43,10 +46,7 @@ impl Sentinel {
     pub(crate) fn half_closed(&mut self, conn: ConnId, out: &mut Out) {
         match self.sessions.get_mut(conn) {
             Some(session) if session.waiting.is_on() => {}
-            Some(_) => {
-                self.state.witness.closed(conn, CloseReason::Remote);
-                out.close_after_flush(conn);
-            }
+            Some(_) => out.close_after_flush(conn),
             None => out.close(conn),
         }
     }
@@ -165,11 +165,12 @@ impl Sentinel {
     /// The command of a request that the session may run, or the error reply.
     fn admit(&self, args: &[&[u8]], session: &Session) -> Result<&'static Command, String> {
         let admission = &self.server_config.admission;
-        let is_supported = |spec: &Command| match spec.id {
-            CommandId::Quit => true,
-            CommandId::Replconf => lossless::is_witness_request(args),
-            _ => exists(spec, Mode::Sentinel),
-        };
+        // UPGRADE(0.4): its servers may use a Sentinel as a witness, and log this error.
+        if args.starts_with(&[b"REPLCONF", b"WITNESS"]) {
+            return Err(NO_WITNESS.into());
+        }
+        let is_supported =
+            |spec: &Command| spec.id == CommandId::Quit || exists(spec, Mode::Sentinel);
         let spec = admission::resolve(admission.renames.find(args[0]), args, is_supported)?;
         admission.authorize(spec, args, session).map(|()| spec)
     }
@@ -207,7 +208,6 @@ impl Sentinel {
                 self.acl_command(id, args, session, cx)
             }
             CommandId::EventlogGet => self.state.history.log.get(&args[2..], &mut reply),
-            CommandId::Replconf => self.witness_request(args, session, cx),
             CommandId::Role => {
                 reply.array(2);
                 reply.bulk(b"sentinel");

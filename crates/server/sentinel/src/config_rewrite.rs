@@ -8,7 +8,6 @@ use crate::group::{Credentials, Group};
 use crate::history::History;
 use crate::saved_state::{GROUP_ID, group_id_directive};
 use crate::sentinel::Sentinel;
-use lossless::WitnessService;
 use machine::{
     ConnId, FileError, FileErrorKind, FileId, FileOp, FileOutput, Instant, Level, OpenMode, Out,
     Span, Ticket,
@@ -61,12 +60,10 @@ pub(crate) struct StateFile {
     pending_replies: Vec<PendingReply>,
     /// The other state that survives a restart. It has its own file, which no reply waits for.
     pub(crate) history: History,
-    /// The witness of lossless mode, which also has its own file.
-    pub(crate) witness: WitnessService,
 }
 
 impl StateFile {
-    pub(crate) fn new(path: String, witness: WitnessService) -> Self {
+    pub(crate) fn new(path: String) -> Self {
         StateFile {
             path,
             changes: 0,
@@ -79,7 +76,6 @@ impl StateFile {
             retry_at: None,
             pending_replies: Vec::new(),
             history: History::default(),
-            witness,
         }
     }
 

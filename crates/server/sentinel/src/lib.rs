@@ -11,7 +11,7 @@
 //! | Monitoring | `link`, `down_detection`, `reply_handlers`, `hello`, `notices` |
 //! | Failover | `vote`, `failover`, `manual_failover`, `pause`, `old_primary`, `backoff` |
 //! | Clients | `clients`, `commands`, `acl`, `proxy_routes` |
-//! | Lossless mode | `witness`, `lossless_failover` |
+//! | Servers of a deployment | `lossless_failover` |
 //!
 //! The crate does no I/O and reads no clock: see `machine`.
 #![forbid(unsafe_code)]
@@ -56,7 +56,6 @@ mod status;
 mod timer;
 mod tls;
 mod vote;
-mod witness;
 
 pub use saved_state::merge_state;
 pub use sentinel::{Sentinel, ServerConfig, Setup};

@@ -9,7 +9,6 @@ use crate::sentinel::Sentinel;
 use crate::server::{Busy, Role, Server};
 use crate::server_info;
 use machine::{Instant, Level, Out, Span};
-use wire::sentinel::FOLLOWS_WITNESSES;
 use wire::value::Value;
 
 /// Whether a PING reply counts as healthy.
@@ -37,10 +36,6 @@ fn handle_pong(
     server.link.record_pong(is_healthy_reply(text) || is_busy && is_primary, now);
     if text.starts_with(b"PONG") {
         server.rebooted = None;
-        // While it was down it may have rejected this too, as after a failed save.
-        if server.sdown.now.is_some() && server.info.lossless.is_some() {
-            server.link.send_on_channel(&[settings.name("PING"), FOLLOWS_WITNESSES], out);
-        }
     }
     server.busy = match server.busy {
         _ if !is_busy => Busy::No,
@@ -121,7 +116,7 @@ impl Sentinel {
             report.link_down = Span(u64::MAX);
         }
         let minds_reboot = group.settings.reboot_down_after > Span(0) && *member == Member::Primary;
-        let Some((settings, server)) = group.settings_and_server(member) else { return };
+        let Some((_, server)) = group.settings_and_server(member) else { return };
         let known = server.info.run_id.is_some() && report.run_id.is_some();
         let rebooted = known && server.info.run_id != report.run_id;
         if rebooted && minds_reboot {
@@ -137,9 +132,6 @@ impl Sentinel {
             |info: &server_info::ServerInfo| info.primary.as_ref().map(|at| at.host_port(true));
         if role == Role::Replica && (changed || upstream(&report) != upstream(&server.info)) {
             server.follows_since = now;
-        }
-        if report.lossless.is_some() {
-            server.link.send_on_channel(&[settings.name("PING"), FOLLOWS_WITNESSES], out);
         }
         (server.info, server.text, server.refreshed) = (report, text, Some(now));
         self.look_up_reported(server, now, out);

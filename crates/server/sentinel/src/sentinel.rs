@@ -12,7 +12,6 @@ use crate::proxy_routes::Routes;
 use crate::scripts::Scripts;
 use crate::settings::Settings;
 use crate::timer::{TiltChange, Timer};
-use crate::witness::new_witness;
 use core::net::IpAddr;
 use machine::{
     Action, CloseReason, ConnId, Detail, Event, Instant, Level, ListenOn, Machine, NetError, Now,
@@ -102,10 +101,7 @@ impl Sentinel {
     /// Creates a Sentinel. It does nothing until it is started.
     pub fn new(setup: Setup) -> Self {
         Sentinel {
-            state: StateFile::new(
-                setup.server.path.clone(),
-                new_witness(&setup.server, setup.seed),
-            ),
+            state: StateFile::new(setup.server.path.clone()),
             server_config: setup.server,
             settings: setup.settings,
             periods: Periods::default(),
@@ -395,7 +391,6 @@ impl Sentinel {
         } else if let Some(mut session) = self.sessions.close(conn) {
             self.subscriptions.forget(&mut session);
             self.state.forget(conn);
-            self.state.witness.closed(conn, why);
             self.checks.forget(conn);
             self.acl.files.forget(conn);
         }
@@ -443,7 +438,6 @@ impl Machine for Sentinel {
             Event::FileDone { ticket, result } => {
                 self.acl.files.file_done(ticket, &result, out);
                 self.state.history.log.file_done(ticket, &result, mono, out);
-                self.witness_file_done(ticket, &result, now, out);
                 self.file_done(ticket, result, mono, out);
             }
             Event::Program { ticket, course } => {

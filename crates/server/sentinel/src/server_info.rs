@@ -3,7 +3,7 @@
 use crate::address::Address;
 use crate::group_id::is_group_id;
 use crate::server::Role;
-use lossless::MemoryUse;
+use authority::capacity::MemoryUse;
 use machine::Span;
 
 /// The INFO fields that a Sentinel uses.

@@ -2,7 +2,7 @@
 //!
 //! A [`Conversion`] surveys the servers as `doctor` does. To enable lossless mode, it sends them the
 //! `deployment-*` directives, and their manager does the rest. Every operation can be repeated, and
-//! then does only what is still missing. `holdfast up` and `holdfast cluster` use it too.
+//! then does only what is still missing. `holdfast cluster create` uses it too.
 
 mod command;
 mod conversion;

@@ -168,7 +168,7 @@ impl Group {
         let start = |_| ServerOptions::new(program).sentinel(&config).try_start();
         let sentinels: Vec<Server> = (0..3).map(start).collect::<Result<_>>()?;
         if is_lossless {
-            lossless::enable(&servers[0], &sentinels)?;
+            lossless::enable(NAME, 1, &Vec::from_iter(&servers), &[])?;
         }
         Ok(Group { servers, sentinels, is_lossless })
     }

@@ -50,6 +50,8 @@ fn run_from(old: &Path, options: &Options) -> Result<()> {
         dataset::populate(&deployment)?;
         if enables_lossless {
             deployment.enable_lossless(old)?;
+            // The upgrade step for lossless mode without a deployment.
+            deployment.enable_lossless(&options.ours)?;
         }
         let before = dataset::read(&deployment)?;
         for (direction, executable) in [("upgrade", &*options.ours), ("rollback", old)] {

@@ -55,7 +55,7 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
         wait_for_replica(primary, replica)?;
     }
     let primary = &primaries[LOSSLESS];
-    lossless::enable(primary, [primary, &replicas[LOSSLESS], &witness[0]])?;
+    lossless::enable("bench", 1, &[primary, &replicas[LOSSLESS]], &[&witness[0]])?;
     try_wait_until("the replica is in sync", || is_lossless(primary))?;
 
     let prepare = |index: usize, load: &mut Load| {

@@ -18,7 +18,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("script", &["wire", "machine"]),
     ("replication", &["wire", "machine", "connector", "authority"]),
     ("lossless", &["wire", "machine", "connector", "authority"]),
-    ("deployment", &["wire", "machine", "connector", "lossless", "planner"]),
+    ("deployment", &["wire", "machine", "connector", "authority", "lossless", "planner"]),
     ("cluster", &["wire", "machine", "authority"]),
     (
         "node",
@@ -36,7 +36,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "deployment",
         ],
     ),
-    ("sentinel", &["wire", "machine", "connector", "session", "lossless"]),
+    ("sentinel", &["wire", "machine", "connector", "session", "authority"]),
     ("proxy", &["wire", "machine", "connector", "session"]),
     ("tls", &["machine"]),
     ("driver", &["machine", "tls"]),

@@ -71,8 +71,12 @@ fn a_running_primary_gets_the_defaults_and_a_proxy_port_and_returns() {
     }
     (proxy..proxy + 3).for_each(|port| expect(port, "SET through proxy", "+OK"));
 
-    servers.iter().for_each(|server| server.process.signal(Signal::STOP));
-    servers.iter_mut().for_each(|server| server.process.kill());
+    for server in &servers {
+        server.process.signal(Signal::STOP);
+    }
+    for server in &mut servers {
+        server.process.kill();
+    }
     servers.iter_mut().for_each(Server::restart);
     expect(proxy, "GET through", "proxy");
     assert_eq!(history.count_lost(&mut Connection::open(proxy).unwrap()).unwrap(), 0);
@@ -171,7 +175,9 @@ fn a_user_for_replication_is_checked_before_any_change() {
     let advice = "ACL SETUSER peer +deployment +psync +replconf +ping +cluster|syncslots %W~*";
     lossless("enable", servers[0].port, (1, advice));
     assert_eq!(servers[0].client().line("CONFIG GET appendonly"), "[appendonly no]");
-    servers.iter().for_each(|server| server.client().ok(advice));
+    for server in &servers {
+        server.client().ok(advice);
+    }
     lossless("enable", servers[0].port, ON);
 }
 
@@ -214,8 +220,12 @@ fn a_new_cluster_manages_itself_and_resumes_without_any_configuration_file() {
     assert!((0..6).all(|node| peers.contains(&nodes.at(node))), "{peers}");
 
     let members = &mut nodes.nodes[..6];
-    members.iter().for_each(|node| node.process.signal(Signal::STOP));
-    members.iter_mut().for_each(|node| node.process.kill());
+    for node in &mut *members {
+        node.process.signal(Signal::STOP);
+    }
+    for node in &mut *members {
+        node.process.kill();
+    }
     members.iter_mut().for_each(Server::restart);
     expect(proxy, "DBSIZE", ":200");
     lossless("enable", nodes.port, ON);

@@ -3,9 +3,10 @@
 use super::ON;
 use crate::support::admin::Nodes;
 use crate::support::dashboard::{column, doctor, local};
-use crate::support::lossless_tools::{enable_by_directives, lossless, primary, replica};
+use crate::support::lossless_tools::{lossless, primary, replica};
 use serde_json::Value;
 use testkit::client::Client;
+use testkit::lossless::enable;
 use testkit::{Fault, Faults, Outcome, Program, Server, ServerOptions};
 use testkit::{holdfast_command, ports, until};
 
@@ -18,7 +19,7 @@ fn shard() -> (Server, Server, [Server; 3]) {
         wait_for(server, "aof_rewrite_in_progress", "0");
         wait_for(server, "aof_rewrite_scheduled", "0");
     }
-    enable_by_directives(&[&primary, &replica], &witnesses.each_ref());
+    enable("shop", 1, &[&primary, &replica], &witnesses.each_ref()).unwrap();
     assert_eq!(primary.client().line("SET old 1"), "+OK");
     (primary, replica, witnesses)
 }
@@ -90,6 +91,7 @@ fn the_copy_of_the_latest_term_is_kept_although_another_has_a_higher_offset() {
 #[test]
 fn an_in_sync_replica_is_promoted_without_a_loss() {
     let (mut primary, replica, _witnesses) = shard();
+    replica.client().ok("CONFIG SET replica-priority 0");
     primary.process.kill();
     wait_for(&replica, "lossless", "blocked");
     assert_eq!(plan(replica.port)["may_lose_writes"], false);
@@ -116,10 +118,6 @@ fn a_shard_without_witnesses_continues_in_a_new_generation() {
         assert_eq!(survivor.client().line("INCR old"), ":2");
         until("the replica has it", || (replica.client().line("GET old") == "2").then_some(()));
         assert!(replica.client().info("lossless_generation").starts_with("1."));
-
-        let new = [(); 2].map(|()| self::replica(Program::Holdfast, survivor));
-        lossless("enable", new[0].port, ON);
-        assert_eq!(survivor.client().line("INCR old"), ":3");
     }
 }
 
@@ -136,7 +134,7 @@ fn remnant_behind_relays(faults: &Faults) -> ([(Server, testkit::Relay); 2], Ser
         (server, relay)
     });
     let witnesses = [(); 3].map(|()| Server::start());
-    enable_by_directives(&[&primary, &replicas[0].0, &replicas[1].0], &witnesses.each_ref());
+    enable("shop", 1, &[&primary, &replicas[0].0, &replicas[1].0], &witnesses.each_ref()).unwrap();
     primary.client().ok("SET early 1");
     let late = &replicas[1].0;
     late.client().ok("CLIENT PAUSE 600000 WRITE");
@@ -196,8 +194,7 @@ fn a_cluster_whose_witnesses_are_silent_continues_in_a_new_generation() {
     let nodes = Nodes::start(Program::Holdfast, 6);
     let all: Vec<String> = (0..6).map(|node| nodes.at(node)).collect();
     nodes.expect(0, &format!("create --yes --replicas 1 {}", all.join(" ")), "covered");
-    let servers = Vec::from_iter(&nodes.nodes);
-    enable_by_directives(&servers, &servers[..3]);
+    enable("shop", 3, &Vec::from_iter(&nodes.nodes), &[]).unwrap();
     nodes.fill(200);
     nodes.nodes[1..3].iter().for_each(|node| node.process.signal(rustix::process::Signal::STOP));
     let survivors = [0, 3, 4, 5];
@@ -232,8 +229,8 @@ fn replace_running_primary(filter: i8) -> (Nodes, Client) {
     let nodes = Nodes { port, nodes: (port..port + 6).map(start).collect() };
     let all = Vec::from_iter((0..6).map(|node| nodes.at(node))).join(" ");
     nodes.expect(0, &format!("create --yes --replicas 1 {all}"), "covered");
-    let witnesses = [(); 3].map(|()| Server::start());
-    enable_by_directives(&Vec::from_iter(&nodes.nodes), &witnesses.each_ref());
+    let witnesses = [(); 3].map(|()| options(ports::reserve()).start());
+    enable("shop", 3, &Vec::from_iter(&nodes.nodes), &witnesses.each_ref()).unwrap();
     drop(witnesses);
     nodes.nodes.iter().for_each(|node| wait_for(node, "lossless", "blocked"));
     let kept = nodes.nodes.iter().find(|node| node.client().info("role") == "slave").unwrap();
@@ -265,8 +262,7 @@ fn a_cluster_is_recovered_after_the_death_of_all_nodes() {
     let mut nodes = Nodes::start(Program::Holdfast, 6);
     let all: Vec<String> = (0..6).map(|node| nodes.at(node)).collect();
     nodes.expect(0, &format!("create --yes --replicas 1 {}", all.join(" ")), "covered");
-    let servers = Vec::from_iter(&nodes.nodes);
-    enable_by_directives(&servers, &servers[..3]);
+    enable("shop", 3, &Vec::from_iter(&nodes.nodes), &[]).unwrap();
     nodes.fill(200);
     // Only the replicas have the keys on disk.
     (3..6).for_each(|node| assert_eq!(nodes.query(node, "SAVE"), "+OK"));

@@ -55,12 +55,14 @@ impl Deployment {
             Topology::Sentinel => sentinel::start(&servers[0], host, sentinel),
             _ => Vec::new(),
         };
+        let ports = |nodes: &[Node]| Vec::from_iter(nodes.iter().map(|node| node.port));
         let seeds = match topology {
-            Topology::Standalone => &servers[..1],
-            Topology::Sentinel => &sentinels[..],
-            Topology::Cluster => &servers[..],
+            // The primary of a deployment can change, and the writer then tries the next server.
+            Topology::Standalone if !is_lossless() => ports(&servers[..1]),
+            Topology::Sentinel => ports(&sentinels),
+            _ => ports(&servers),
         };
-        let writer = Writer::start(topology, seeds.iter().map(|node| node.port).collect());
+        let writer = Writer::start(topology, seeds);
         let deployment = Deployment { topology, writer, servers, sentinels, has_dataset: true };
         if is_lossless() && topology != Topology::Cluster {
             wait_for("the deployment to form", || deployment.agreed_shards());

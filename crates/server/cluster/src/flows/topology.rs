@@ -83,10 +83,6 @@ impl Cluster {
             released: self.slots.released(&self.members),
             ok: self.health.is_ok(),
             recovering: self.is_recovering(),
-            has_foreign_voters: self
-                .members
-                .iter()
-                .any(|(_, member)| member.is_voter() && member.boot.is_none()),
             has_witness_failover: !self.members.iter().any(|(_, member)| member.status.is_foreign),
             is_unsaved: self.storage.failing,
             size: self.health.size(),

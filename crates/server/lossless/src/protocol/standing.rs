@@ -9,7 +9,7 @@ use crate::rule::Rule;
 use crate::views::Answer;
 use machine::{Instant, Span};
 
-/// The time that a cluster or Sentinels get to replace a primary whose process has exited.
+/// The time that a cluster gets to replace a primary whose process has exited.
 const HEAD_START: Span = Span::millis(400);
 /// The time in which the replicas learn each other's final offsets, after the lease has lapsed.
 const COMPARISON_TIME: Span = Span::millis(25);
@@ -138,7 +138,7 @@ impl Protocol {
             || !self.views.has_quorum(record, has_term);
         let head_start = match has_candidate {
             true => ELECTION_TIME,
-            false if is_linked || facts.is_managed && !facts.is_clustered => Span(0),
+            false if is_linked || !facts.is_clustered => Span(0),
             false => HEAD_START,
         };
         let stands_at = self.lapsed_since? + rank_delay(rank, head_start);

@@ -4,9 +4,9 @@
 
 use super::ClusterState;
 use crate::primary::ReplicaLinks;
+use authority::capacity::MemoryUse;
 use cluster::NodeId;
 use cluster::message::{DataPlaneState, ToCluster};
-use lossless::MemoryUse;
 use machine::Out;
 use replication::ReplicaState;
 use session::Sessions;

@@ -51,13 +51,7 @@ impl Node {
             }
             Err(why) => return reply.error(&proxy_error(why)),
         }
-        let is_mode = |name: &&str| matches!(*name, "lossless" | "lossless-witnesses");
-        let Some(name) = changes.iter().map(|(directive, _)| directive.name).find(is_mode) else {
-            return self.start_config_set(config, changes, session, cx);
-        };
-        if let Err(why) = self.set_lossless(config, &changes, session, cx) {
-            Reply::new(cx.buffer, session.protocol).error(&format!("{FAILED} '{name}') - {why}"));
-        }
+        self.start_config_set(config, changes, session, cx);
     }
 
     /// Validates each directive of CONFIG SET, and returns the configuration with all of them.

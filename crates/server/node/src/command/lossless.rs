@@ -1,27 +1,25 @@
-//! LOSSLESS, REPLCONF WITNESS, and what CONFIG SET and REPLICAOF do in lossless mode.
+//! LOSSLESS, REPLCONF WITNESS, and what REPLICAOF does in lossless mode.
 
 use crate::blocked::DelayedRequest;
-use crate::config::{Change, Config};
 use crate::lossless_mode::supersession_reason;
-use crate::lossless_mode::{Answer, GenerationOrder, GenerationStep, Goal, RollCall};
+use crate::lossless_mode::{Answer, GenerationOrder, GenerationStep, Goal};
 use crate::node::Node;
 use crate::request::RequestContext;
 use authority::access::Operation;
-use authority::mode::{ModeChange, Supersession};
+use authority::mode::Supersession;
 use authority::restart::StartupData;
 use cluster::NodeId;
 use cluster::message::{FailoverCause, ToCluster};
 use lossless::{Access, Address, Failure, Generation, Motive, Record};
 use machine::{Level, Peer};
-use replication::Target;
 use session::{Awaited, Requests, Session};
 use wire::command::{self, CommandId};
 use wire::reply::Reply;
 
 const NOT_IN_SYNC: &str = "ERR Cannot promote this node: this node is not in the shard's in-sync \
     set. LOSSLESS TAKEOVER promotes it and discards the writes that it lacks";
-const NOT_SERVING: &str = "only the shard's serving primary can change this. If it cannot be \
-    recovered, see LOSSLESS HELP";
+const NO_WITNESS: &str = "ERR Only a server of a deployment can be a witness. Give this server the \
+    deployment-* directives of the others";
 
 impl Node {
     /// REPLCONF WITNESS.
@@ -34,6 +32,9 @@ impl Node {
         if session.transaction.running.is_some() || session.modes.replica {
             let error = "ERR Command not allowed inside a transaction";
             return Reply::new(cx.buffer, session.protocol).error(error);
+        }
+        if !self.lossless.mode().is_declared() {
+            return Reply::new(cx.buffer, session.protocol).error(NO_WITNESS);
         }
         if self.lossless.mode().supersession() == Some(Supersession::Duplicate) {
             let error = format!("ERR {}", supersession_reason(Supersession::Duplicate));
@@ -51,37 +52,6 @@ impl Node {
         match self.witness.request((session.conn, access), args, cx.now.mono, cx.out) {
             Some(reply) => cx.buffer.extend_from_slice(reply.as_bytes()),
             None => session.waiting.begin(Awaited::WitnessFile),
-        }
-    }
-
-    /// REPLCONF SHARD, from an in-sync replica of this node. A primary that has just restarted
-    /// without its state file and the lossless directives would otherwise serve asynchronously.
-    pub(super) fn replconf_shard(
-        &mut self,
-        text: &[u8],
-        session: &Session,
-        cx: &mut RequestContext<'_>,
-    ) {
-        let mut reply = Reply::new(cx.buffer, session.protocol);
-        let Some(record) = str::from_utf8(text).ok().and_then(Record::parse) else {
-            return reply.error("ERR syntax error");
-        };
-        reply.ok();
-        // Later, it has acknowledged writes that an election would discard.
-        let is_starting = self.recovery.is_undecided()
-            || self.recovery.is_in_window(cx.now.mono)
-            || self.needs_witness_lease() && self.lossless.protocol().has_met_other_shard();
-        let is_new = !self.lossless.is_enrolled()
-            && !self.config.is_declared()
-            && !self.lossless.protocol().forgotten().contains(&record.shard);
-        if is_starting && is_new && !self.role.is_replica() && !self.recovery.is_loading() {
-            let text = "A replica reports that this node is the primary of a lossless shard";
-            cx.out.log(Level::Warning, format_args!("{text}: enabling lossless mode"));
-            if self.recovery.is_in_window(cx.now.mono) {
-                self.rescue_accepted_writes();
-            }
-            self.lossless.learn(record);
-            self.advance_lossless(cx.now, cx.out);
         }
     }
 
@@ -132,6 +102,9 @@ impl Node {
         let Some(mut order) = parse_generation_order(words, local_address) else {
             return reply.error("ERR syntax error");
         };
+        if !self.lossless.mode().is_declared() {
+            return reply.error("ERR This server has no deployment-name");
+        }
         if let Err(why) = self.lossless.check_order(&order) {
             return reply.error(&format!("ERR Cannot enter the generation: {why}"));
         }
@@ -226,103 +199,6 @@ impl Node {
         let motive = if is_sentinel { Motive::Requested } else { Motive::Operator };
         self.lossless.stand(motive, cx.now.mono);
         self.await_witnesses(Goal::Promotion(FailoverCause::Replicaof), session, cx);
-    }
-
-    /// REPLICAOF on a shard's primary, which must not abandon acknowledged writes.
-    pub(super) fn fail_over_to(
-        &mut self,
-        target: &Target,
-        cx: &mut RequestContext<'_>,
-    ) -> Result<(), &'static str> {
-        let address = Address::new(&target.host, target.port);
-        if self.lossless.find_replica(|replica| Some(replica) == address.as_ref()).is_none() {
-            return Err(
-                "ERR In lossless mode a primary can only replicate from one of its in-sync \
-                        replicas. To discard its data, first send CONFIG SET lossless no",
-            );
-        }
-        let port = target.port.to_string();
-        let words = [b"TO", target.host.as_bytes(), port.as_bytes(), b"TIMEOUT", b"5000"];
-        self.begin_failover(&words, cx.now, cx.out)
-    }
-
-    /// CONFIG SET of `lossless` or `lossless-witnesses`. `config` has the changes applied.
-    ///
-    /// # Errors
-    /// Why they are rejected.
-    pub(super) fn set_lossless(
-        &mut self,
-        mut config: Config,
-        changes: &[Change],
-        session: &mut Session,
-        cx: &mut RequestContext<'_>,
-    ) -> Result<(), &'static str> {
-        if changes.iter().any(|(directive, _)| !directive.name.starts_with("lossless")) {
-            return Err("cannot be set together with unrelated directives");
-        }
-        config.lossless.check()?;
-        let goal = self.lossless_goal(&config, changes)?;
-        if goal.is_some() && session.transaction.running.is_some() {
-            return Err("not possible inside a transaction");
-        }
-        let change = match goal {
-            Some(Goal::Enable { .. }) => ModeChange::BeginEnabling,
-            _ if config.lossless.on => ModeChange::RequireLossless,
-            _ => ModeChange::DropLossless,
-        };
-        if self.lossless.is_enrolled() {
-            // The directive follows the record.
-            config.lossless.witnesses.clone_from(&self.config.lossless.witnesses);
-        } else if !self.role.is_replica() {
-            self.lossless.step_down();
-        }
-        self.apply_config(config, cx.out);
-        self.change_mode(change);
-        match (&goal, self.lossless.tenure_mut()) {
-            (Some(Goal::Disable), Some(tenure)) => tenure.disable(),
-            (Some(Goal::Witnesses(new)), Some(tenure)) => {
-                tenure.change_witnesses(new.clone(), cx.now.mono)
-            }
-            (Some(_), _) => self.lossless.stand(Motive::Vacancy, cx.now.mono),
-            (None, _) => {}
-        }
-        if matches!(goal, Some(Goal::Enable { .. })) {
-            let replicas = self.replica_links.replicas().iter().count();
-            let expected = if self.is_monitored_by_sentinels() { replicas } else { 0 };
-            *self.lossless.roll_call() = RollCall::new(expected);
-        }
-        match goal {
-            Some(goal) => self.await_witnesses(goal, session, cx),
-            None => Reply::new(cx.buffer, session.protocol).ok(),
-        }
-        Ok(())
-    }
-
-    /// What the witnesses have to store before `config` applies, if anything.
-    fn lossless_goal(
-        &self,
-        config: &Config,
-        changes: &[Change],
-    ) -> Result<Option<Goal>, &'static str> {
-        let (old, new) = (&self.config.lossless, &config.lossless);
-        if self.lossless.goals().next().is_some() {
-            return Err("another change of lossless mode is in progress");
-        }
-        if !self.lossless.is_enrolled() {
-            let has_slots = self.clustering.as_ref().is_none_or(|cluster| cluster.holds_slots());
-            let founds = new.on && !old.on && has_slots && !self.role.is_replica();
-            return Ok(founds.then(|| Goal::Enable { previous_witnesses: old.witnesses.clone() }));
-        }
-        // After a recovery, the directive still has the witnesses that were lost.
-        let names_witnesses = changes.iter().any(|(directive, _)| directive.name != "lossless");
-        let has_new_witnesses =
-            new.witnesses != old.witnesses || (names_witnesses && self.is_own_witness());
-        if new.on && !has_new_witnesses {
-            return Ok(None);
-        }
-        let goal = if new.on { Goal::Witnesses(new.addresses()) } else { Goal::Disable };
-        let is_serving = !self.role.is_replica() && self.lossless.is_serving();
-        if is_serving { Ok(Some(goal)) } else { Err(NOT_SERVING) }
     }
 }
 

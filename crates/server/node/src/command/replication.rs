@@ -52,22 +52,12 @@ impl Node {
             );
             return reply.simple("OK Already connected to specified master");
         }
-        if self.is_member() {
+        if self.is_member() || self.lossless.tenure().is_some() {
             return reply.error(
                 "ERR The deployment assigns the roles. To change the primary, send it FAILOVER",
             );
         }
-        if !self.role.is_replica() && self.lossless.tenure().is_some() && !self.may_abandon_shard()
-        {
-            let result = self.fail_over_to(&target, cx);
-            let mut reply = Reply::new(cx.buffer, session.protocol);
-            return match result {
-                Ok(()) => reply.ok(),
-                Err(why) => reply.error(why),
-            };
-        }
         reply.ok();
-        self.lossless.upstream_mut().inviters_mut().clear();
         self.rescue.before_replicaof();
         let is_failover = session.label.name.starts_with("sentinel-") && self.has_shard_data();
         self.replicate_from(target, cx.now, cx.out);
@@ -81,7 +71,6 @@ impl Node {
             return self.request_election(session, cx);
         }
         Reply::new(cx.buffer, session.protocol).ok();
-        self.lossless.upstream_mut().inviters_mut().clear();
         if self.primary_link.refused().is_some() {
             self.rescue.guard_next_resync();
         }
@@ -170,7 +159,8 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         match args {
-            [_, b"shard", record] => return self.replconf_shard(record, session, cx),
+            // UPGRADE(0.4): its in-sync replicas send their record.
+            [_, b"shard", _] => return Reply::new(cx.buffer, session.protocol).ok(),
             [_, b"primary-id", id] => return self.verify_node_id(id, session, cx),
             [_, b"group", id] => {
                 if self.verify_group(id, session, cx) {
@@ -325,7 +315,7 @@ impl Node {
         let recovering = self.clustering.as_ref().is_some_and(|cluster| cluster.is_recovering());
         let is_unelected = self.needs_witness_lease() && self.lossless.tenure().is_none();
         if (is_unelected || self.has_outdated_role()) && self.invites_replicas() {
-            return Some(self.lossless.invitation());
+            return Some(replication::COPY_LOST.into());
         }
         if recovering || self.recovery.is_undecided() || is_unelected {
             return Some(

@@ -94,7 +94,7 @@ impl Config {
         if name.is_empty() != peers.is_empty() {
             Err("'deployment-name' and 'deployment-peers' must be set together")
         } else if name.is_empty() {
-            self.lossless.check()
+            Ok(())
         } else if self.lossless.is_declined {
             Err("a deployment is always lossless: remove 'lossless no'")
         } else if *shards > 1 && !self.cluster.enabled {

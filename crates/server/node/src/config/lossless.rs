@@ -6,7 +6,7 @@ use super::{Config, ConfigError, PrimaryLogin};
 use ::lossless::{Address, LEASE, LinkOptions, parse_witnesses};
 use connector::Credentials;
 
-/// `lossless` and its related directives. The first two follow the shard's record.
+/// `lossless` and its related directives. The first two only show the server's state.
 #[derive(Clone, Debug)]
 pub struct Lossless {
     /// `lossless`.
@@ -46,18 +46,6 @@ pub(super) const MODE: FieldAccess = FieldAccess {
 };
 
 impl Lossless {
-    /// Checks that the directives fit together.
-    ///
-    /// # Errors
-    /// The directive to change.
-    pub fn check(&self) -> Result<(), &'static str> {
-        if self.on && self.witnesses.is_empty() {
-            Err("'lossless yes' requires three or five 'lossless-witnesses'")
-        } else {
-            Ok(())
-        }
-    }
-
     pub(crate) fn addresses(&self) -> Vec<Address> {
         parse_witnesses(&self.witnesses).unwrap_or_default()
     }

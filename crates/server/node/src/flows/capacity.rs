@@ -6,7 +6,7 @@
 
 use crate::memory::{Allowance, is_far_above, with_slack};
 use crate::node::Node;
-use lossless::MemoryUse;
+use authority::capacity::MemoryUse;
 use machine::{Level, Out};
 use replication::{Replica, ReplicaState};
 

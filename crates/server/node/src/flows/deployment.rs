@@ -70,19 +70,21 @@ impl Node {
         config: &mut Config,
         changes: &[Change],
     ) -> Result<(), &'static str> {
-        let changes =
+        let has_prefix =
             |prefix: &str| changes.iter().any(|(directive, _)| directive.name.starts_with(prefix));
-        if !config.is_declared() && !changes("deployment") {
+        let is_changed = |name| changes.iter().any(|(directive, _)| directive.name == name);
+        let (old, new) = (&self.config.lossless, &config.lossless);
+        if is_changed("lossless") && old.on != new.on {
+            return Err("to change the mode, run holdfast lossless enable or disable");
+        } else if old.witnesses != new.witnesses {
+            return Err("the deployment chooses its witnesses");
+        } else if !config.is_declared() && !has_prefix("deployment") {
             return Ok(());
         }
-        // A `lossless no` from an earlier CONFIG SET does not contradict this one.
-        if !changes("lossless") {
-            config.lossless.is_declined = false;
-        }
-        if self.is_member() && !config.is_declared() {
+        // A `lossless no` in the file does not contradict this CONFIG SET.
+        config.lossless.is_declined = false;
+        if (self.is_member() || self.lossless.is_enrolled()) && !config.is_declared() {
             Err("this server has joined its deployment. Send LOSSLESS FORGET to leave it")
-        } else if self.is_member() && config.lossless.witnesses != self.config.lossless.witnesses {
-            Err("the deployment chooses its witnesses")
         } else {
             config.check_deployment()
         }
@@ -91,13 +93,15 @@ impl Node {
     /// Applies the directives. `is_running`: they come from CONFIG SET.
     pub(crate) fn configure_deployment(&mut self, is_running: bool, out: &mut Out) {
         if !self.config.is_declared() {
-            if self.lossless.mode().is_declared() && !self.lossless.is_enrolled() {
+            let was_declared = self.lossless.mode().is_declared();
+            self.change_mode(ModeChange::Undeclare);
+            if was_declared && !self.lossless.mode().is_declared() {
+                self.lossless.step_down();
+                let requests = self.lossless.take_requests(|_| true);
+                self.fail_requests(requests, "this server has left its deployment", out);
                 // The records would let a former member be elected, or block a later deployment.
                 self.witness.reset(out);
-                // Sentinels may promote this replica again.
-                self.lossless.upstream_mut().take_declined();
             }
-            self.lossless.change_mode(ModeChange::Undeclare);
             self.manager.stop(out);
             self.abandon_changes(out);
             for (conn, reply) in self.libraries.abandon() {

@@ -171,23 +171,14 @@ impl Node {
         }
         self.check_primary_shard(now, out);
         self.resync_if_tainted(now, out);
-        self.track_inviters();
-        self.advance_roll_call(now);
         self.lossless.check_origin(self.primary_link.is_up(), now.mono, out);
         let was_leading = self.lossless.tenure().is_some();
         if let Some(event) = self.lossless.advance(&self.situation(now), now.mono) {
             self.on_lossless_event(event, was_leading, now, out);
-            self.advance_roll_call(now);
         }
         self.check_requests(now, out);
         self.resume_empty_shard(now, out);
         self.follow_elected_primary(now, out);
-        self.return_role(now, out);
-    }
-
-    fn advance_roll_call(&mut self, now: Now) {
-        let is_leading = self.lossless.tenure().is_some();
-        self.lossless.roll_call().advance(is_leading, self.replica_links.replicas(), now.mono);
     }
 
     /// Keeps the directives in line with the record, so that CONFIG REWRITE saves them.

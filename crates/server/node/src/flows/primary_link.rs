@@ -13,20 +13,13 @@ impl Node {
     fn link_options(&self) -> LinkOptions {
         let (asks, returned) = (self.failover.requests_promotion(), self.role.is_copying());
         let copy = self.needs_election().then(|| self.lossless.handshake_report());
-        let record = self.lossless.record_of_primary().filter(|_| !self.primary_link.is_up());
         let options = link_options(&self.config, asks, returned, self.claim(), copy);
         let primary_id = self.primary_link.unverified_id();
         // The source address of the link may not be one that this node listens on.
         let own = self.is_member().then(|| self.identity()).flatten();
         let announce_ip =
             own.map(|identity| identity.address.host().into()).or(options.announce_ip);
-        LinkOptions {
-            announce_ip,
-            group: self.expected_group(),
-            record: record.map(ToString::to_string),
-            primary_id,
-            ..options
-        }
+        LinkOptions { announce_ip, group: self.expected_group(), primary_id, ..options }
     }
 
     /// What this replica reports about its data in a handshake.

@@ -223,13 +223,7 @@ impl Node {
             failover::FailoverStep::Demote(target) if let Some(id) = self.member_at(&target) => {
                 self.replicate_from_node(id, target, now, out);
             }
-            failover::FailoverStep::Demote(target) => {
-                self.replicate_from(
-                    self.lossless.upstream().inviters().preferred(target),
-                    now,
-                    out,
-                );
-            }
+            failover::FailoverStep::Demote(target) => self.replicate_from(target, now, out),
             failover::FailoverStep::Abort(why) => self.abort_failover(why, now, out),
         }
     }

@@ -38,9 +38,6 @@ pub(crate) struct InfoContext<'n> {
 const OWN_DISK: &str = "Writes wait for this node's disk";
 const RECOVER: &str = "Start one. If none has its data, run holdfast lossless recover, which sends \
                        LOSSLESS TAKEOVER to the best copy";
-const OTHER_SHARD: &str = "The witnesses have a shard that does not name this node. If this node \
-                           was in it at another address, make it a replica of that shard's \
-                           primary. To start a new shard, send LOSSLESS TAKEOVER";
 
 /// Why a server has stopped for good, and what the operator can do.
 pub(crate) fn supersession_reason(cause: Supersession) -> &'static str {
@@ -194,9 +191,6 @@ impl LosslessMode {
         }
         let Some(record) = self.protocol.record() else {
             return match (cx.needs_lease, self.mode.is_lossless() && !cx.is_primary) {
-                (true, _) if self.protocol.has_met_other_shard() => {
-                    ("blocked", Some(OTHER_SHARD.into()))
-                }
                 (true, _) => {
                     ("blocked", Some(self.explain("Founding the shard needs all witnesses")))
                 }

@@ -1,12 +1,12 @@
 //! The primary's replicas as the protocol sees them, and telling them the record.
 
-use super::{LosslessMode, RollCall};
+use super::LosslessMode;
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
+use authority::capacity::MemoryUse;
 use cluster::{NodeId, Topology};
 use lossless::{
-    Address, CopyId, DataTerm, Identity, MemoryUse, Record, ReplacementRequest, ReplicaProgress,
-    ShardId, Term,
+    Address, CopyId, DataTerm, Identity, Record, ReplacementRequest, ReplicaProgress, ShardId, Term,
 };
 use machine::{ConnId, Instant, Span};
 use replication::{ReplicaState, Replicas};
@@ -29,12 +29,11 @@ pub(super) struct Followers {
     /// The online Holdfast replicas at that time. Later ones may have missed the note.
     audience: Vec<ConnId>,
     announced_at: Instant,
-    roll_call: RollCall,
 }
 
 impl Followers {
     pub(super) fn progress(&self) -> &[ReplicaProgress] {
-        if self.roll_call.is_open() { &[] } else { &self.progress }
+        &self.progress
     }
 
     pub(super) fn is_connected(&self, copy: CopyId) -> bool {
@@ -43,10 +42,6 @@ impl Followers {
 }
 
 impl LosslessMode {
-    pub(crate) fn roll_call(&mut self) -> &mut RollCall {
-        &mut self.followers.roll_call
-    }
-
     /// Lists the replicas again.
     pub(crate) fn list_replicas(
         &mut self,
@@ -112,11 +107,6 @@ impl LosslessMode {
             let report = report.filter(|report| report.id == progress.copy.0);
             progress.acknowledged = report.and_then(|report| report.offset);
         }
-    }
-
-    /// Whether a replica with this address is connected, in sync or not.
-    pub(crate) fn has_replica_at(&self, address: &Address) -> bool {
-        self.followers.progress.iter().any(|replica| replica.identity.address == *address)
     }
 
     /// A replica's connection has ended.

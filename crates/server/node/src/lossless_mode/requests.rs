@@ -3,7 +3,6 @@
 use super::{GenerationOrder, LosslessMode};
 use crate::blocked::DelayedRequest;
 use cluster::message::FailoverCause;
-use lossless::Address;
 use machine::{ConnId, Instant, Span};
 
 /// How long a command waits.
@@ -25,12 +24,6 @@ pub(crate) struct Request {
 /// What a command waits for.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Goal {
-    /// CONFIG SET `lossless yes`, with the witnesses to return to if it fails.
-    Enable { previous_witnesses: String },
-    /// CONFIG SET `lossless no`.
-    Disable,
-    /// CONFIG SET `lossless-witnesses`.
-    Witnesses(Vec<Address>),
     /// CLUSTER SETSLOT, on a primary that has to found its shard before it takes a slot.
     Shard,
     /// REPLICAOF NO ONE, PSYNC FAILOVER or LOSSLESS TAKEOVER.
@@ -44,7 +37,7 @@ pub(crate) enum Goal {
 impl Goal {
     /// Whether this node's election meets it.
     pub(crate) fn is_election(&self) -> bool {
-        matches!(self, Goal::Promotion(_) | Goal::Enable { .. } | Goal::Shard)
+        matches!(self, Goal::Promotion(_) | Goal::Shard)
     }
 }
 

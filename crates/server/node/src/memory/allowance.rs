@@ -3,7 +3,7 @@
 //! Data that an upgrade finds close to the limit looks like a cache that has filled up to it. Only
 //! the former may grow, so the restart record keeps what the server had when the limit was new.
 
-use lossless::MemoryUse;
+use authority::capacity::MemoryUse;
 
 /// A full cache exceeds its limit by less than this fraction. A raised limit leaves as much room
 /// for new writes.

@@ -1,8 +1,8 @@
 //! Reports replicas in INFO and ROLE, and finds them by address.
 
 use super::ReplicaLinks;
+use authority::capacity::MemoryUse;
 use authority::restart::Relation;
-use lossless::MemoryUse;
 use machine::{ConnId, Instant};
 use replication::{Claim, Handshake, Replica, ReplicaState, Target};
 use session::{Session, Sessions};

@@ -299,7 +299,9 @@ impl Deployment {
 
     /// A field of INFO.
     pub(crate) fn info(&mut self, server: usize, field: &str) -> String {
-        let text = self.ask(server, "INFO everything");
+        // A demoted member of a deployment disconnects its clients.
+        let first = self.try_ask(server, line("INFO everything")).map(|reply| show(&reply));
+        let text = first.unwrap_or_else(|| self.ask(server, "INFO everything"));
         field_of(&text, field).unwrap_or("").to_owned()
     }
 

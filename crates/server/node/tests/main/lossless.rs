@@ -1,54 +1,72 @@
-//! Lossless mode outside a cluster: server 0 is the primary, server 1 its replica, and servers 2
-//! to 4 are the witnesses.
+//! Lossless mode in a replica set: server 0 is the primary, server 1 its replica, and servers 2
+//! to 4 are the witnesses. Server 5 is outside the deployment, unless a test has two replicas.
 
 mod administration;
 mod copies;
 mod replies;
 mod roles;
 
-use crate::deployment::{Client, Deployment, ip, line, show, with_replica};
+use crate::deployment::{Client, Deployment, ip, line, show};
 use machine::Span;
 use node::config::Config;
 
 const WITNESSES: [usize; 3] = [2, 3, 4];
 
-fn addresses(servers: &[usize]) -> String {
-    servers.iter().map(|server| format!("{}:6379", ip(*server))).collect::<Vec<_>>().join("\t")
+fn set(config: &mut Config, name: &str, value: &str) {
+    config.apply(name, &[value]).expect("a valid directive");
 }
 
-fn enable(witnesses: &[usize]) -> String {
-    format!("CONFIG SET lossless yes lossless-witnesses {}", addresses(witnesses))
+/// Declares the witnesses and these servers with data as a deployment.
+fn declare(config: &mut Config, copies: &[usize]) {
+    let is_own = |server: &usize| config.bind == ip(*server).to_string();
+    let (witness, copy) = (WITNESSES.iter().position(is_own), copies.iter().position(is_own));
+    let Some(host) = witness.or(copy) else { return };
+    let peers = WITNESSES.iter().chain(copies).map(|server| format!("{}:6379", ip(*server)));
+    set(config, "deployment-name", "shop");
+    set(config, "deployment-peers", &Vec::from_iter(peers).join(" "));
+    set(config, "deployment-replicas", &(copies.len() - 1).to_string());
+    set(config, "deployment-witness-only", if witness.is_some() { "yes" } else { "no" });
+    // On three hosts, the manager chooses the first three peers as witnesses.
+    set(config, "deployment-host", &format!("host{host}"));
 }
 
-/// Server 0 has the lossless directives, so that it finds its shard without a state file.
-fn configured(config: &mut Config) {
-    with_replica(config);
-    config.lossless.witnesses = addresses(&WITNESSES);
-    config.lossless.on = config.bind == ip(0).to_string();
-}
-
+/// Two copies with the default persistence.
 fn durable(config: &mut Config) {
-    with_replica(config);
-    (config.aof.on, config.aof.fsync) = (true, "always".into());
+    declare(config, &[0, 1]);
+}
+
+/// Two copies that only a clean shutdown saves.
+fn volatile(config: &mut Config) {
+    durable(config);
+    without_persistence(config);
+}
+
+fn without_persistence(config: &mut Config) {
+    set(config, "appendonly", "no");
+    set(config, "lossless-auto-takeover", "no");
 }
 
 /// A lossless shard with the key `old`.
 fn shard(adjust: fn(&mut Config)) -> Deployment {
-    let mut d = Deployment::loaded(1, 7, adjust);
-    d.wait(1, "master_link_status", "up");
-    assert_eq!(d.ask(0, &enable(&WITNESSES)), "OK");
+    let mut d = Deployment::loaded(1, 6, adjust);
     d.wait(0, "lossless", "ok");
     d.wait(1, "lossless_in_sync", "1");
+    d.wait(0, "deployment_state", "ok");
     assert_eq!(d.ask(0, "SET old 1"), "OK");
     d
 }
 
-/// Adds server 5 as a second replica.
+/// Has server 5 as a second replica.
 fn with_two_replicas() -> Deployment {
-    let mut d = shard(with_replica);
-    d.attach(5, 0);
-    d.wait(5, "lossless_in_sync", "1");
-    d
+    shard(|config| {
+        declare(config, &[0, 1, 5]);
+        without_persistence(config);
+    })
+}
+
+/// Keeps the replica from replacing its primary.
+fn prevent_failover(d: &mut Deployment) {
+    assert_eq!(d.ask(1, "CONFIG SET replica-priority 0"), "OK");
 }
 
 fn assert_serves(d: &mut Deployment, server: usize, command: &str, reply: &str) {

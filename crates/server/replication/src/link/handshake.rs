@@ -46,10 +46,6 @@ pub(super) fn send_handshake(
         encode(&["REPLCONF", "ip-address", ip], &mut request);
         awaited.push(PendingReply::Replconf);
     }
-    if let Some(record) = &options.record {
-        encode(&["REPLCONF", "shard", record], &mut request);
-        awaited.push(PendingReply::Replconf);
-    }
     // In a request of its own: a server closes the connection of an unauthenticated client that
     // sends more than ten words, and the replica would never read NOAUTH.
     if let Some(claim) = options.claim {

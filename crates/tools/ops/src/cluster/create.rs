@@ -7,7 +7,7 @@ use crate::cluster::error::{Error, Result};
 use client::wait_until;
 use planner::create::Plan;
 use planner::{Address, Member, Slots, Topology, text};
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::time::Duration;
 use transfer::discard::Proof;
 
@@ -84,20 +84,42 @@ fn show(cx: &Context<'_>, plan: &Plan, mut topology: Topology) {
     }
 }
 
-fn plan_json(plan: &Plan) -> Value {
-    let primary = |(node, (first, last)): &(Address, (u16, u16))| {
-        let node = text(node);
-        json!({ "node": node, "first_slot": first, "last_slot": last })
+/// The result of `--dry-run` in JSON.
+#[derive(Serialize)]
+struct PlanJson {
+    primaries: Vec<PrimaryJson>,
+    replicas: Vec<ReplicaJson>,
+    warnings: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct PrimaryJson {
+    node: String,
+    first_slot: u16,
+    last_slot: u16,
+}
+
+#[derive(Serialize)]
+struct ReplicaJson {
+    node: String,
+    replicates: String,
+}
+
+fn plan_json(plan: &Plan) -> PlanJson {
+    let primary = |&(ref node, (first_slot, last_slot)): &(Address, (u16, u16))| PrimaryJson {
+        node: text(node),
+        first_slot,
+        last_slot,
     };
-    let replica = |(node, index): &(Address, usize)| {
-        let primary = text(&plan.primaries[*index].0);
-        json!({ "node": text(node), "replicates": primary })
+    let replica = |(node, index): &(Address, usize)| ReplicaJson {
+        node: text(node),
+        replicates: text(&plan.primaries[*index].0),
     };
-    json!({
-        "primaries": plan.primaries.iter().map(primary).collect::<Value>(),
-        "replicas": plan.replicas.iter().map(replica).collect::<Value>(),
-        "warnings": plan.warnings(),
-    })
+    PlanJson {
+        primaries: plan.primaries.iter().map(primary).collect(),
+        replicas: plan.replicas.iter().map(replica).collect(),
+        warnings: plan.warnings(),
+    }
 }
 
 /// Reads nodes that must be empty and distinct. They keep the addresses that the operator gave.

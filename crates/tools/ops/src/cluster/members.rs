@@ -12,7 +12,7 @@ use client::reply::info_field;
 use client::{Code, ErrorReply, wait_until};
 use planner::members::{self, Role};
 use planner::{Address, Node, Step, Topology, text};
-use serde_json::json;
+use serde::Serialize;
 use std::time::{Duration, Instant};
 use transfer::discard::Proof;
 use wire::value::Value;
@@ -102,8 +102,21 @@ fn forget_if_reset(cx: &mut Context<'_>, seed: &Address, new: &Address) -> Resul
     Ok(true)
 }
 
-fn added(node: &Node, primary: Option<&Node>) -> serde_json::Value {
-    json!({ "added": node.id, "replicates": primary.map(|node| &node.id) })
+/// The result of `add-node` in JSON.
+#[derive(Serialize)]
+struct AddedJson<'n> {
+    added: &'n str,
+    replicates: Option<&'n str>,
+}
+
+/// The result of `del-node` in JSON.
+#[derive(Serialize)]
+struct RemovedJson {
+    removed: String,
+}
+
+fn added<'n>(node: &'n Node, primary: Option<&'n Node>) -> AddedJson<'n> {
+    AddedJson { added: &node.id, replicates: primary.map(|node| node.id.as_str()) }
 }
 
 /// Copies the cluster's function libraries to a new primary; slot migration does not.
@@ -296,6 +309,6 @@ pub(super) fn remove(cx: &mut Context<'_>, [seed, id]: [&str; 2]) -> Result<bool
     } else {
         run_removal(cx, &steps, &proofs)?;
     }
-    cx.result(|| json!({ "removed": id.to_ascii_lowercase() }));
+    cx.result(|| RemovedJson { removed: id.to_ascii_lowercase() });
     Ok(true)
 }

@@ -11,7 +11,7 @@ use crate::doctor::history::Failover;
 use crate::doctor::keys::Rankings;
 use client::table::{self, align, plural};
 use keys::RankingsJson;
-use lossless::ShardJson;
+pub use lossless::ShardJson;
 use serde::Serialize;
 use survey::units::{date, name, size};
 use survey::{Deployment, Node, Reading, Role};

@@ -137,11 +137,12 @@ impl Settings {
             connector: Connector::new(None, TIMEOUT),
             tls: TlsOptions::default(),
         };
-        let text = match fs::read_to_string(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        let bytes = match fs::read(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             other => other.map_err(|error| format!("{}: {error}", path.display()))?,
         };
-        for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+        let text = wire::text_file::normalize(&bytes);
+        for (index, line) in String::from_utf8_lossy(&text).lines().enumerate() {
             let wrong = |why: &str| format!("{}, line {}: {why}", path.display(), index + 1);
             settings.take(line).map_err(|why| wrong(&why))?;
         }

@@ -15,6 +15,8 @@ use crate::dashboard::Dashboard;
 use access::Access;
 use client::reply::info_field;
 use client::{ConnectionOptions, Credentials, cluster_nodes, wait_until};
+use data_dir::Management;
+use deployment::NAME;
 use planner::Node;
 use planner::create::Plan;
 use process::Process;
@@ -57,10 +59,10 @@ pub struct Options {
     #[arg(long, conflicts_with_all = ["sentinel", "primaries", "replicas", "node_timeout"])]
     replica_set: bool,
     /// Run a manual cluster, which replicates asynchronously and is changed with 'holdfast cluster'
-    #[arg(long, conflicts_with_all = ["sentinel", "replica_set"])]
+    #[arg(long, conflicts_with_all = ["sentinel", "replica_set", "lossless"])]
     manual: bool,
-    /// With --manual or --sentinel: turn the servers into a deployment, which loses no acknowledged
-    /// write in a failover
+    /// Turn the servers of --sentinel, or an existing manual cluster, into a deployment, which loses
+    /// no acknowledged write in a failover
     #[arg(long)]
     lossless: bool,
     /// Number of primaries
@@ -128,9 +130,6 @@ pub fn run(options: &Options) -> Result<(), String> {
         return Err(String::from(
             "this cluster needs at least 3 primaries. For one primary, use --replica-set",
         ));
-    }
-    if options.lossless && options.replicas == 0 {
-        return Err(String::from("--lossless needs --replicas 1 or more"));
     }
     let count = u16::try_from(nodes).ok().filter(|count| *count <= MAX_NODES);
     let Some(count) = count else {
@@ -264,9 +263,17 @@ impl Cluster {
         let proxies =
             !access.tls.tls && ports.clone().all(|port| TcpListener::bind((HOST, port)).is_ok());
         let proxy = proxies.then_some(ports.start);
-        // A deployment has at least one replica for each shard.
-        let is_manual = options.manual || options.replicas == 0;
-        let is_self_managing = data_dir::choose_management(&options.dir, is_manual)?;
+        let wanted = match options {
+            Options { manual: true, .. } => Management::Manual,
+            // A deployment has at least one replica for each shard.
+            Options { replicas: 0, .. } => Management::AsBefore,
+            Options { lossless: true, .. } => Management::Deployment,
+            _ => Management::IfNew,
+        };
+        let is_self_managing = data_dir::choose_management(&options.dir, wanted)?;
+        if options.lossless && !is_self_managing {
+            return Err(String::from("--lossless needs --replicas 1 or more"));
+        }
         let mut cluster =
             Cluster { nodes: Vec::new(), proxy, access, is_self_managing, unfinished: None };
         for port in options.port..options.port + count {
@@ -292,13 +299,11 @@ impl Cluster {
                 args.extend(["--cluster-proxy-port".into(), proxy_port.to_string()]);
             }
             if is_self_managing {
-                args.extend(deployment::directives(options.port..options.port + count));
-                let shape = [("shards", options.primaries), ("replicas", options.replicas)];
+                args.extend(deployment::directives(NAME, options.port..options.port + count));
+                let shape = [("shards", options.primaries), ("replicas", options.replicas.max(1))];
                 for (name, value) in shape {
                     args.extend([format!("--deployment-{name}"), value.to_string()]);
                 }
-            } else {
-                args.extend(lossless::directives(options).iter().map(|word| word.to_string()));
             }
             args.extend(options.directives.iter().cloned());
             let mut process = Process::new("node", port, dir, args, FIRST_PAUSE)?
@@ -316,7 +321,10 @@ impl Cluster {
     /// served.
     fn form(&mut self, options: &Options, stop: &AtomicBool) -> Result<(), String> {
         if self.is_self_managing {
-            deployment::wait_until_ready(&mut self.nodes, &self.access, stop)?;
+            // Lossless shards of release 0.4.0 that have no replica serve, but cannot be adopted.
+            if options.replicas > 0 {
+                deployment::wait_until_ready(&mut self.nodes, &self.access, stop)?;
+            }
             return self.wait_until_serving(options, stop);
         }
         let stopped = || stop.load(Ordering::Relaxed);
@@ -347,7 +355,7 @@ impl Cluster {
         }
         self.wait_until_serving(options, stop)?;
         self.unfinished = None;
-        lossless::enable(options, options.port, &self.access)
+        Ok(())
     }
 
     fn wait_until_serving(&self, options: &Options, stop: &AtomicBool) -> Result<(), String> {

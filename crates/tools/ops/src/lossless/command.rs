@@ -1,12 +1,12 @@
 //! The command line and the report of `holdfast lossless`.
 
-use crate::doctor::{Risk, Severity};
+use crate::doctor::{Risk, RiskJson, Severity, ShardJson};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::recovery::{RecoverOptions, Recovery};
 use crate::lossless::{Conversion, Settings, parse_witnesses, trust};
 use client::table::plural;
-use client::{Address, Credentials, wait_until};
-use serde_json::{Value, json};
+use client::{Address, Credentials, json, wait_until};
+use serde::Serialize;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
@@ -105,7 +105,7 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
                 format!("Nothing was changed, because {server} reaches a majority.")
             });
             if options.json {
-                println!("{:#}", json!({"server": server, "applied": is_applied}));
+                println!("{}", json::pretty(&TrustJson { server, applied: is_applied }));
             }
             return Ok(true);
         }
@@ -123,7 +123,7 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
     let mut risks = crate::doctor::risks(&deployment);
     risks.retain(|risk| risk.check.starts_with("lossless") || risk.check == "unreachable");
     if options.json {
-        println!("{:#}", json(&deployment, &risks));
+        println!("{}", json::pretty(&status_json(&deployment, &risks)));
     } else {
         for line in text(&deployment, &risks) {
             report(&line);
@@ -172,12 +172,27 @@ impl Options {
     }
 }
 
-fn json(deployment: &Deployment, risks: &[Risk]) -> Value {
-    json!({
-        "kind": deployment.kind.name(),
-        "shards": crate::doctor::shards_json(deployment),
-        "risks": Vec::from_iter(risks.iter().map(crate::doctor::risk_json)),
-    })
+/// The result of `trust` in JSON.
+#[derive(Serialize)]
+struct TrustJson {
+    server: String,
+    applied: bool,
+}
+
+/// The result of the other actions in JSON.
+#[derive(Serialize)]
+struct StatusJson {
+    kind: &'static str,
+    shards: Vec<ShardJson>,
+    risks: Vec<RiskJson>,
+}
+
+fn status_json(deployment: &Deployment, risks: &[Risk]) -> StatusJson {
+    StatusJson {
+        kind: deployment.kind.name(),
+        shards: crate::doctor::shards_json(deployment),
+        risks: risks.iter().map(crate::doctor::risk_json).collect(),
+    }
 }
 
 fn text(deployment: &Deployment, risks: &[Risk]) -> Vec<String> {

@@ -23,37 +23,29 @@ pub(super) const HASH_TAG: &str = "{b}";
 const TIMEOUT_MS: u32 = 1000;
 /// On every Sentinel and cluster node. It is below the ports that are reserved for them.
 const PROXY_PORT: u16 = 1000;
-/// Longer than CONFIG SET waits for the witnesses, and than any command of the tests takes.
+/// Longer than any command of the tests takes.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How a shard is deployed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Topology {
-    /// Two servers, and two more primaries on the other hosts. The first three are the witnesses.
+    /// Two servers, and two more shards on the other two hosts.
     Cluster,
-    /// Three servers, and three Sentinels that are the witnesses.
+    /// Three servers, and three Sentinels that monitor them.
     Sentinel,
-    /// The same with two servers.
+    /// The same with two servers, and a third one that is only a witness.
     SentinelPair,
-    /// Three servers that are their own witnesses, without automatic failover.
-    Replication,
 }
 
 impl Topology {
-    pub(super) const ALL: [Self; 4] =
-        [Self::Cluster, Self::Sentinel, Self::SentinelPair, Self::Replication];
+    pub(super) const ALL: [Self; 3] = [Self::Cluster, Self::Sentinel, Self::SentinelPair];
 
     /// The number of servers in the tested shard.
     pub(super) fn copies(self) -> usize {
         match self {
             Self::Cluster | Self::SentinelPair => 2,
-            Self::Sentinel | Self::Replication => 3,
+            Self::Sentinel => 3,
         }
-    }
-
-    /// Whether a primary that stays down is replaced.
-    pub(super) fn has_failover(self) -> bool {
-        self != Self::Replication
     }
 
     fn has_sentinels(self) -> bool {
@@ -86,7 +78,6 @@ impl Layout {
             Topology::Cluster => "cluster",
             Topology::Sentinel => "sentinel",
             Topology::SentinelPair => "sentinel pair",
-            Topology::Replication => "replication",
         };
         if self.lossless { topology.into() } else { format!("control, {topology}") }
     }
@@ -98,8 +89,10 @@ pub(super) struct Deployment<'a> {
     pub(super) layout: Layout,
     /// The tested shard.
     pub(super) servers: Vec<Server>,
-    /// The Sentinels, or the primaries of the other shards.
+    /// The Sentinels, or the primaries and then the replicas of the other shards.
     others: Vec<Server>,
+    /// The third witness of a pair.
+    witnesses: Vec<Server>,
     /// The first of the reserved ports.
     first_port: u16,
 }
@@ -112,8 +105,14 @@ impl Deployment<'_> {
     ) -> Result<T> {
         // Ports can only be reserved outside the namespaces.
         let (lan, first_port) = (&Lan::of(&HOSTS)?, ports::reserve_range(6));
-        let mut deployment =
-            Deployment { lan, layout, servers: Vec::new(), others: Vec::new(), first_port };
+        let mut deployment = Deployment {
+            lan,
+            layout,
+            servers: Vec::new(),
+            others: Vec::new(),
+            witnesses: Vec::new(),
+            first_port,
+        };
         lan.inside(TEST_HOST, || {
             let result = deployment.form().and_then(|()| work(&mut deployment));
             result.inspect_err(|_| println!("{}", deployment.diagnostics()))
@@ -134,6 +133,12 @@ impl Deployment<'_> {
             config += &format!("cluster-enabled yes\ncluster-proxy-port {PROXY_PORT}\n");
         }
         ServerOptions::new(Program::Holdfast).config(&config)
+    }
+
+    /// Only the first node of a host can have the proxy port.
+    fn other_node_options(&self) -> ServerOptions {
+        let arguments: &[&str] = if self.others.len() < 2 { &[] } else { &["--proxy-port", "0"] };
+        self.server_options().args(arguments)
     }
 
     fn spawn(&self, host: Host, options: ServerOptions) -> Result<Server> {
@@ -165,12 +170,15 @@ impl Deployment<'_> {
     }
 
     fn form_cluster(&mut self) -> Result<()> {
-        for host in [Host::C, Host::D] {
-            self.others.push(self.spawn(host, self.server_options())?);
+        for host in [Host::C, Host::D, Host::D, Host::C] {
+            self.others.push(self.spawn(host, self.other_node_options())?);
         }
-        let nodes = [&self.servers[0], &self.others[0], &self.others[1], &self.servers[1]];
-        cluster::form(&nodes, 3)?;
-        cluster::replicate(&self.servers[1], &self.servers[0])?;
+        let primaries = [&self.servers[0], &self.others[0], &self.others[1]];
+        let replicas = [&self.servers[1], &self.others[2], &self.others[3]];
+        cluster::form(&[primaries, replicas].concat(), 3)?;
+        for (replica, primary) in replicas.into_iter().zip(primaries) {
+            cluster::replicate(replica, primary)?;
+        }
         eventually("the cluster has formed", || {
             self.check_cluster(replication::primary(&self.servers)?)
         })
@@ -196,20 +204,23 @@ impl Deployment<'_> {
         Ok(())
     }
 
-    fn enable_lossless(&self) -> Result<()> {
-        let topology = self.layout.topology;
-        let skipped = if topology.has_sentinels() { self.servers.len() } else { 0 };
-        let other_shards = self.others.iter().filter(|_| topology == Topology::Cluster);
-        for primary in self.servers.iter().take(1).chain(other_shards) {
-            lossless::enable(primary, self.processes().skip(skipped).take(3))?;
+    fn enable_lossless(&mut self) -> Result<()> {
+        if self.layout.topology == Topology::Cluster {
+            return lossless::enable(NAME, 3, &Vec::from_iter(self.processes()), &[]);
+        } else if self.layout.topology == Topology::SentinelPair {
+            self.witnesses.push(self.spawn(Host::C, self.server_options())?);
         }
-        Ok(())
+        lossless::enable(NAME, 1, &Vec::from_iter(&self.servers), &Vec::from_iter(&self.witnesses))
     }
 
     /// A proxy port that is not on the host of this server.
     pub(super) fn proxy_port(&self, avoided: usize) -> Address {
-        let Address(at) = self.others[(avoided + 1) % self.others.len()].address();
+        let Address(at) = self.others[(avoided + 1) % self.proxy_count()].address();
         Address((at.ip(), PROXY_PORT).into())
+    }
+
+    fn proxy_count(&self) -> usize {
+        if self.layout.topology == Topology::Cluster { 2 } else { self.others.len() }
     }
 
     /// The primary of a cluster's last shard.
@@ -218,7 +229,7 @@ impl Deployment<'_> {
     }
 
     fn processes(&self) -> impl Iterator<Item = &Server> {
-        self.servers.iter().chain(&self.others)
+        self.servers.iter().chain(&self.others).chain(&self.witnesses)
     }
 
     /// Waits until the deployment is complete and agrees on its primary, and returns its index.
@@ -234,7 +245,6 @@ impl Deployment<'_> {
                     let replicas = self.servers.len() - 1;
                     sentinel::check_agreement(&self.others, &self.servers[primary], replicas)?;
                 }
-                Topology::Replication => ensure!(primary == 0, "the role has not returned"),
             }
             Ok(primary)
         })
@@ -246,7 +256,7 @@ impl Deployment<'_> {
             check_field(&node.query("CLUSTER INFO")?, "cluster_state", "ok")?;
             let nodes = node.query("CLUSTER NODES")?;
             let is_complete = nodes.lines().count() == self.processes().count()
-                && nodes.matches("slave").count() == self.servers.len() - 1
+                && 2 * nodes.matches("slave").count() == self.processes().count()
                 && nodes.lines().any(|line| line.contains(&address) && line.contains("master"))
                 && !["fail", "handshake", "disconnected"].iter().any(|word| nodes.contains(word));
             ensure!(is_complete, "port {} reports:\n{nodes}", node.port);

@@ -76,10 +76,10 @@ impl Fault {
     /// with asynchronous replication.
     pub(super) fn all_for(Layout { topology, lossless, .. }: Layout) -> Vec<Self> {
         let mut faults = Vec::new();
-        if lossless && topology.has_failover() {
+        if lossless {
             faults.extend([Self::Kill, Self::Terminate, Self::HostLoss, Self::Stop]);
         }
-        faults.extend(topology.has_failover().then_some(Self::Partition));
+        faults.push(Self::Partition);
         if lossless || topology.copies() == 2 {
             faults.extend([Self::CutWithMinReplicas, Self::CutWithFsync]);
         }
@@ -252,9 +252,6 @@ fn kill_behind_cut(
         clients.wait_for_writes(WRITES)?;
     }
     deployment.servers[primary].process.kill();
-    if !topology.has_failover() {
-        return Ok(());
-    }
     if lossless && fault == Fault::CutWithFsync && topology.copies() == 2 {
         // The only in-sync copy is down, so the shard must wait for it.
         sleep(FAILOVER_ATTEMPT);

@@ -75,8 +75,10 @@ impl Cluster {
         }
         converge()?;
         if settings.lossless {
-            for primary in &servers[..shards] {
-                lossless::enable(primary, servers[servers.len() - 3..].iter().copied())?;
+            lossless::enable("mixed", shards, &servers, &[])?;
+            // The tests move the slots and the primaries themselves.
+            for server in &servers {
+                server.query("CONFIG SET deployment-paused yes")?;
             }
         }
         cluster.settle()?;

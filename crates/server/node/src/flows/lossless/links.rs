@@ -5,10 +5,8 @@ use crate::node::Node;
 use crate::recovery::DataFile;
 use authority::restart::StartupData;
 use lossless::{Address, Links, LoadedData, WitnessRef};
-use machine::{Action, Event, FileError, FileOutput, Level, Now, Out, Peer, Ticket};
-use session::{Awaited, Session};
-use std::collections::BTreeSet;
-use std::net::IpAddr;
+use machine::{Action, Event, FileError, FileOutput, Level, Now, Out, Ticket};
+use session::Awaited;
 
 impl Node {
     /// Whether an event belongs to a connection to a witness.
@@ -36,44 +34,9 @@ impl Node {
         if missing.is_empty() {
             return Vec::new();
         }
-        if self.is_member() {
-            let is_missing = |id| missing.iter().any(|witness| Some(witness.id) == id);
-            let found = self.manager.reports().filter(|(_, report)| is_missing(report.witness));
-            return found
-                .map(|(at, report)| report.address.as_ref().unwrap_or(at).clone())
-                .collect();
-        }
-        let hosts = self.known_hosts();
-        // A witness that is merely down keeps its address in the cluster.
-        let has_moved = |witness: &&WitnessRef| {
-            witness.address.host().parse::<IpAddr>().is_ok()
-                && (self.clustering.is_none()
-                    || !hosts.contains(witness.address.host())
-                    || self.lossless.protocol().is_replaced(witness))
-        };
-        let moved = missing.into_iter().filter(has_moved);
-        let ports: BTreeSet<u16> = moved.map(|witness| witness.address.port()).collect();
-        ports
-            .iter()
-            .flat_map(|port| hosts.iter().filter_map(|host| Address::new(host, *port)))
-            .collect()
-    }
-
-    /// The hosts of the cluster's nodes, or else of the Sentinels and the replication links.
-    fn known_hosts(&self) -> BTreeSet<String> {
-        if let Some(clustering) = &self.clustering {
-            let nodes = clustering.topology().into_iter().flat_map(|topology| &topology.nodes);
-            return nodes.map(|node| node.at.ip.clone()).collect();
-        }
-        let remote = |session: &Session| match session.peer {
-            Peer::Tcp { remote, .. } => Some(remote.ip().to_canonical().to_string()),
-            Peer::Unix { .. } => None,
-        };
-        let links = &self.replica_links;
-        let replicas = links.replicas().iter().map(|(conn, _)| links.host(conn, &self.sessions));
-        let primary = self.primary_link.target().map(|target| target.host.clone());
-        let own = self.lossless.local_ip().map(|ip| ip.to_string());
-        self.sentinels().filter_map(remote).chain(replicas).chain(primary).chain(own).collect()
+        let is_missing = |id| missing.iter().any(|witness| Some(witness.id) == id);
+        let found = self.manager.reports().filter(|(_, report)| is_missing(report.witness));
+        found.map(|(at, report)| report.address.as_ref().unwrap_or(at).clone()).collect()
     }
 
     /// Handles the completion of an operation on the state file.
@@ -96,8 +59,8 @@ impl Node {
             Ok(false) if self.recovery.is_closing() => self.exit_if_recorded(now, out),
             Ok(false) => {}
             Err(why) => {
-                let next = "Nothing was changed. Remove the file and start with 'lossless yes' and \
-                            'lossless-witnesses': the node then finds its shard at the witnesses";
+                let next = "Nothing was changed. Repair the file, or give the server the \
+                            deployment-* directives, with which it joins as a new server";
                 out.log(Level::Warning, format_args!("{why}. {next}."));
                 out.act(Action::Exit { status: 1 });
             }

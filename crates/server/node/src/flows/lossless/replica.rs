@@ -1,11 +1,11 @@
 //! A replica in lossless mode: how it joins and leaves its primary's shard, and when it may give up
 //! its copy for a full resync.
 
-use crate::lossless_mode::{Departure, LosslessMode};
+use crate::lossless_mode::LosslessMode;
 use crate::node::Node;
 use crate::recovery::Purpose;
 use authority::mode::ModeChange;
-use lossless::{Address, Record, Tenure};
+use lossless::{Address, Record};
 use machine::{Level, Now, Out};
 use replication::{Link, Target};
 
@@ -20,28 +20,14 @@ impl Node {
             self.break_watches();
         }
         // In a cluster, a primary leaves for another shard when it has no slots left.
-        let is_leaving = self.lossless.tenure().is_some_and(|tenure| match node_id {
-            Some(id) => self.clustering.is_some() && !tenure.names(id),
-            None => was_primary && !self.failover.is_on() && self.may_abandon_shard(),
-        });
-        let shard = self.lossless.protocol().record().map(|record| record.shard);
-        let abandoned = shard.filter(|_| was_primary && node_id.is_none());
+        let tenure = self.lossless.tenure().filter(|_| self.clustering.is_some());
+        let is_leaving = tenure.zip(node_id).is_some_and(|(tenure, id)| !tenure.names(id));
         match self.lossless.tenure_mut() {
             Some(tenure) if is_leaving => tenure.disable(),
             _ => self.lossless.step_down(),
         }
         self.lossless.stop_announcing();
-        let departure = Departure { has_begun: is_leaving, abandoned };
-        self.lossless.upstream_mut().follow(name, departure, self.recovery.starts_as_replica());
-    }
-
-    /// Whether this primary is its shard's only copy and has no keys, or no replica has ever
-    /// joined. Sentinels may have promoted a replica that had not learnt of lossless mode yet.
-    pub(crate) fn may_abandon_shard(&self) -> bool {
-        let Some(record) = self.lossless.tenure().map(Tenure::record) else { return false };
-        !self.is_member()
-            && record.members.len() == 1
-            && (record.has_only_had_founder() || self.data.keyspace.is_empty())
+        self.lossless.upstream_mut().follow(name, is_leaving);
     }
 
     /// The link is up: takes the record that the primary has sent in the handshake.
@@ -50,7 +36,7 @@ impl Node {
         self.stream.forget_own_writes();
         self.rescue.set_demoted(false);
         self.reply_table.close_all(self.turn_began);
-        self.lossless.upstream_mut().on_synced();
+        self.lossless.upstream_mut().take_declined();
         self.reconcile();
         let Some(link) = self.primary_link.link().filter(|_| !self.role.is_copying()) else {
             return;
@@ -76,10 +62,9 @@ impl Node {
         match record {
             Some(record) => self.take_record(record, out),
             None if self.lossless.is_enrolled() => {
-                self.lossless.upstream_mut().on_disabled(false);
                 self.lossless.forget();
                 // A former primary that is leaving its own shard is to join the new primary's.
-                if !self.lossless.upstream().departure().has_begun {
+                if !self.lossless.upstream().is_departing() {
                     self.change_mode(ModeChange::DropLossless);
                 }
                 self.end_lossless(now, out);
@@ -101,7 +86,7 @@ impl Node {
             self.end_lossless(now, out);
         }
         if self.lossless.upstream().awaits_resync() && self.may_discard_copy() {
-            self.lossless.upstream_mut().end_pending();
+            self.lossless.upstream_mut().set_awaits_resync(false);
             self.primary_link.retry_now(now.mono);
         }
     }
@@ -146,7 +131,7 @@ impl Node {
             return false;
         }
         if self.lossless.is_engaged() && !self.may_discard_copy() {
-            self.lossless.upstream_mut().defer_resync();
+            self.lossless.upstream_mut().set_awaits_resync(true);
             // The witnesses that this node knows may all have been replaced.
             let own_shard = self.lossless.protocol().record().map(|record| record.shard);
             if let Some(record) = offered.filter(|record| Some(record.shard) == own_shard) {

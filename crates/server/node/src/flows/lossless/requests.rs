@@ -2,21 +2,12 @@
 
 use crate::lossless_mode::{Answer, Goal, Request, supersession_reason};
 use crate::node::Node;
-use authority::mode::ModeChange;
 use machine::{Level, Now, Out};
 use session::Awaited;
 
 impl Node {
-    /// Answers the commands whose witness change is over, or that can no longer succeed.
+    /// Answers the commands that can no longer succeed.
     pub(super) fn check_requests(&mut self, now: Now, out: &mut Out) {
-        let tenure = self.lossless.tenure().filter(|tenure| !tenure.is_changing_witnesses());
-        if let Some(tenure) = tenure {
-            let witnesses = tenure.record().witnesses().iter();
-            let reached =
-                Goal::Witnesses(witnesses.map(|witness| witness.address.clone()).collect());
-            let requests = self.lossless.take_requests(|goal| *goal == reached);
-            self.complete_requests(requests, now, out);
-        }
         if self.lossless.protocol().electing().is_none() {
             let requests = self.lossless.take_requests(Goal::is_election);
             let why = if let Some(cause) = self.lossless.mode().supersession() {
@@ -55,17 +46,10 @@ impl Node {
         }
     }
 
-    pub(super) fn fail_requests(&mut self, requests: Vec<Request>, why: &str, out: &mut Out) {
+    pub(crate) fn fail_requests(&mut self, requests: Vec<Request>, why: &str, out: &mut Out) {
         for Request { conn, goal, answer, .. } in requests {
             let text = self.lossless.explain(&format!("{} {why}", error_prefix(&goal)));
             out.log(Level::Warning, format_args!("{text}"));
-            if let Goal::Enable { previous_witnesses } = goal
-                && !self.lossless.is_enrolled()
-            {
-                self.change_mode(ModeChange::DropLossless);
-                self.config.lossless.witnesses = previous_witnesses;
-                self.lossless.step_down();
-            }
             let Some(conn) = conn else { continue };
             match answer {
                 Answer::None => self.sessions.end_wait(conn, Awaited::Witnesses, out),
@@ -83,11 +67,5 @@ fn error_prefix(goal: &Goal) -> &'static str {
         Goal::Promotion(_) => "Cannot promote this node:",
         Goal::Shard => "Cannot take a slot, as founding a lossless shard needs all witnesses:",
         Goal::Generation(_) | Goal::SavedGeneration => "Cannot enter the generation:",
-        Goal::Witnesses(_) => {
-            "CONFIG SET failed (possibly related to argument 'lossless-witnesses') -"
-        }
-        Goal::Enable { .. } | Goal::Disable => {
-            "CONFIG SET failed (possibly related to argument 'lossless') -"
-        }
     }
 }

@@ -6,12 +6,9 @@ use authority::access::Operation;
 use authority::mode::ModeChange;
 use cluster::NodeId;
 use cluster::message::{FailoverCause, ToCluster};
-use lossless::{Address, Event, Failure, Member, Motive, Record, Tenure};
+use lossless::{Event, Failure, Member, Motive, Record};
 use machine::{Level, Now, Out, Span};
 use wire::sentinel::ELECTION_NOTICE;
-
-/// How long the FAILOVER that returns the role to a restarted primary may pause writes.
-const RETURN_TIMEOUT_MS: &[u8] = b"2000";
 
 /// Events of the protocol.
 impl Node {
@@ -24,13 +21,10 @@ impl Node {
         out: &mut Out,
     ) {
         match event {
-            Event::Elected(Motive::Vacancy) if self.has_abandoned_shard() => self.end_own_shard(),
             Event::Elected(motive) => self.on_elected(motive, now, out),
             Event::NotElected(motive, failure) => self.on_not_elected(motive, &failure, now, out),
             Event::WitnessesUnchanged(failure) => {
-                let requests =
-                    self.lossless.take_requests(|goal| matches!(goal, Goal::Witnesses(_)));
-                self.fail_requests(requests, &failure.to_string(), out);
+                out.log(Level::Warning, format_args!("Cannot change the witnesses: {failure}"));
             }
             Event::Replaced(primary) => self.on_replaced(&primary, now, out),
             Event::Superseded(cause) => self.supersede(cause, out),
@@ -44,15 +38,6 @@ impl Node {
         }
     }
 
-    /// Whether this former primary, which has just been elected, would have left its shard on
-    /// REPLICAOF if it had held the role then.
-    fn has_abandoned_shard(&self) -> bool {
-        let abandoned = self.lossless.upstream().departure().abandoned;
-        let record = self.lossless.tenure().map(Tenure::record);
-        record
-            .is_some_and(|record| Some(record.shard) == abandoned && record.has_only_had_founder())
-    }
-
     /// Ends this primary's shard at the witnesses. The node stays lossless, to join another shard.
     pub(crate) fn end_own_shard(&mut self) {
         self.lossless.upstream_mut().begin_departure();
@@ -62,8 +47,6 @@ impl Node {
     }
 
     fn on_disabled(&mut self, was_in_sync: bool, now: Now, out: &mut Out) {
-        let is_unlinked = self.role.is_replica() && !self.primary_link.is_up();
-        self.lossless.upstream_mut().on_disabled(is_unlinked && !was_in_sync);
         // A successor that gives away the last slot also ends the shard. That must not turn the
         // mode off for the primary that it has replaced.
         let is_replaced = self.clustering.is_some() && !self.role.is_replica() && !was_in_sync;
@@ -71,7 +54,7 @@ impl Node {
             // This node's write lease may be from before the failover, and prove nothing.
             let timeout = Span::millis(self.config.cluster.node_timeout);
             self.lossless.bar_founding(now.mono + timeout);
-        } else if !self.lossless.upstream().departure().has_begun {
+        } else if !self.lossless.upstream().is_departing() {
             self.change_mode(ModeChange::DropLossless);
         }
         self.end_lossless(now, out);
@@ -124,8 +107,6 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        let has_invitation = self.primary_link.link().is_some_and(|link| link.shard().is_copy_lost);
-        let inviters = self.lossless.upstream().inviters().clone();
         self.cancel_failover("this node was elected again", out);
         let cause = cause.unwrap_or(match motive {
             // Only a host that is running closes the link.
@@ -135,9 +116,6 @@ impl Node {
         });
         self.record_requested_promotion(cause, now);
         self.promote("elected by the witnesses", now, out);
-        if has_invitation && motive == Motive::Vacancy {
-            self.lossless.upstream_mut().owe_role(inviters);
-        }
     }
 
     /// This node is a primary in a shard: from now on its replies wait for commits.
@@ -205,8 +183,7 @@ impl Node {
         let text = "is the shard's primary according to the witnesses: replicating from it";
         out.log(Level::Warning, format_args!("{address} {text}"));
         self.cancel_failover("another node has become the primary", out);
-        let target = self.lossless.upstream().inviters().preferred(address.target());
-        self.replicate_from(target, now, out);
+        self.replicate_from(address.target(), now, out);
     }
 
     /// The node has left its shard. It replicates asynchronously, if its mode allows that.
@@ -220,16 +197,11 @@ impl Node {
             self.recovery.resume(now.mono, out);
             self.advance_recovery(now, out);
         }
-        let requests = self.lossless.take_requests(|goal| *goal == Goal::Disable);
-        self.complete_requests(requests, now, out);
         self.report_replication_state(now, out);
     }
-}
 
-/// Servers that neither a cluster nor a manager assigns their roles.
-impl Node {
-    /// Moves a direct replica to the shard's new primary, unless Sentinels may not know of that
-    /// primary. The replica would otherwise be chained or disconnected, and could not be in sync.
+    /// Moves a replica that has not joined its replica set to the primary of its record. Its files
+    /// are from lossless mode without a deployment, where `replicaof` may name a former primary.
     pub(super) fn follow_elected_primary(&mut self, now: Now, out: &mut Out) {
         let is_idle = self.lossless.protocol().electing().is_none() && !self.failover.is_on();
         if self.clustering.is_some() || self.is_member() || !self.role.is_replica() || !is_idle {
@@ -237,78 +209,10 @@ impl Node {
         }
         let Some(record) = self.lossless.protocol().record() else { return };
         let primary = record.primary().clone();
-        let (name, target) = (primary.identity.name(), primary.identity.address.target());
-        let is_own = self.lossless.is_named_primary();
-        let is_replaced = self.lossless.upstream().followed().is_some_and(|old| old != name)
-            || self.is_chained_by_accident(now);
-        let preferred = self.lossless.upstream().inviters().preferred(target.clone());
-        let current = self.primary_link.target();
-        let is_direct = if current == Some(&target) || current == Some(&preferred) {
-            true
-        } else if is_replaced {
-            if is_own || (self.is_monitored_by_sentinels() && !self.has_witness_failover()) {
-                return;
-            }
+        let is_following = self.primary_link.target() == Some(&primary.identity.address.target())
+            || self.primary_link.is_up() && self.lossless.is_in_sync();
+        if !is_following && self.lossless.is_served_by_other(now.mono) {
             self.on_replaced(&primary, now, out);
-            true
-        } else if self.primary_link.is_up() {
-            // The link's target may be another name of the primary.
-            self.lossless.is_in_sync() && !is_own
-        } else if self.has_outdated_role() && !self.lossless.is_in_sync() {
-            true
-        } else {
-            return;
-        };
-        self.lossless.upstream_mut().set_followed(is_direct.then_some(name));
-    }
-
-    /// Whether the previous primary has restarted without files, and its old `replicaof` has made
-    /// it the replica of a replica.
-    fn is_chained_by_accident(&mut self, now: Now) -> bool {
-        let is_in_sync = self.lossless.is_in_sync();
-        let is_excluded = self.primary_link.is_up() && self.lossless.is_predecessor();
-        self.lossless.upstream_mut().check_replicaof(is_in_sync, is_excluded, now.mono)
-    }
-
-    /// Remembers a primary that invites this replica to replace it, until it serves again.
-    pub(super) fn track_inviters(&mut self) {
-        let has_fixed_address = self.clustering.is_none() && !self.is_member();
-        let Some(link) = self.primary_link.link().filter(|_| has_fixed_address) else { return };
-        let record = self.lossless.protocol().record();
-        let recorded = record.map(|record| record.primary().identity.address.clone());
-        let is_served = self.primary_link.is_up() && self.lossless.is_in_sync();
-        let (report, target) = (link.shard(), link.target());
-        let peer = self.lossless.upstream().peer().cloned();
-        let inviters = self.lossless.upstream_mut().inviters_mut();
-        if !report.is_copy_lost {
-            if is_served && recorded.is_some_and(|primary| inviters.contains(&primary)) {
-                inviters.clear();
-            }
-        } else if let Some(named) = str::from_utf8(&report.address).ok().and_then(Address::parse) {
-            inviters.add(named, target);
-        } else {
-            let guesses = [Address::new(&target.host, target.port), recorded, peer];
-            for guess in guesses.into_iter().flatten().filter(|guess| guess.port() == target.port) {
-                inviters.add(guess, target);
-            }
-        }
-    }
-
-    /// Gives the role back to the restarted primary that this node has replaced. If that primary's
-    /// successor has restarted too, the earlier of the two gets the role.
-    pub(super) fn return_role(&mut self, now: Now, out: &mut Out) {
-        if !self.lossless.upstream().owes_role() {
-            return;
-        }
-        let inviters = self.lossless.upstream().inviters();
-        let first = inviters.addresses().find(|inviter| self.lossless.has_replica_at(inviter));
-        let Some(address) = self.lossless.find_replica(|replica| Some(replica) == first) else {
-            return;
-        };
-        let (host, port) = (address.host().to_owned(), address.port().to_string());
-        let words = [b"TO", host.as_bytes(), port.as_bytes(), b"TIMEOUT", RETURN_TIMEOUT_MS];
-        if self.begin_failover(&words, now, out).is_ok() {
-            self.lossless.upstream_mut().end_pending();
         }
     }
 }

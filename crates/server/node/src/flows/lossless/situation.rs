@@ -47,7 +47,7 @@ impl Node {
             min_replicas: self.min_replicas(),
             has_held_replies: self.held.is_waiting()
                 || clustering.is_some_and(ClusterState::awaits_commit),
-            needs_shard: self.needs_shard(),
+            needs_shard: self.requirement() == Requirement::Shard,
             may_found: self.may_found_shard(now.mono),
             is_paused: self.pause.stops_stream(),
             disk: self.disk(now.mono),
@@ -59,13 +59,6 @@ impl Node {
             || self.files.is_misconfigured(&self.config)
             || !self.unsaved_state_files().is_empty();
         Disk { has_failed, wait: self.files.aof().wait(now) }
-    }
-
-    /// Whether this server is to find or found a shard. An enabling goes on after the server has
-    /// copied lost writes from a replica, which ends its election.
-    fn needs_shard(&self) -> bool {
-        let is_enabling = self.lossless.mode().is_enabling() && !self.role.is_replica();
-        is_enabling || self.requirement() == Requirement::Shard
     }
 
     /// The offset after the last write, or a later one. Only a replica tells writes from PINGs.
@@ -125,15 +118,12 @@ impl Node {
         self.subscriptions.subscriber_count(Topic::Channel, HELLO_CHANNEL.as_bytes()) > 0
     }
 
-    /// Whether all cluster nodes, or all Sentinels, accept a primary that has stood by itself.
-    /// Without either, clients have a fixed address for the primary.
+    /// Whether all other servers accept a primary that has stood by itself.
     pub(crate) fn has_witness_failover(&self) -> bool {
-        if let Some(clustering) = &self.clustering {
-            return clustering.topology().is_some_and(|topology| topology.has_witness_failover);
-        }
-        let has_sentinels = self.sentinels().next().is_some();
-        let all_follow = self.sentinels().all(|sentinel| sentinel.modes.follows_witnesses);
-        self.is_member() || (has_sentinels && all_follow)
+        let accepts = |cluster: &ClusterState| {
+            cluster.topology().is_some_and(|topology| topology.has_witness_failover)
+        };
+        self.clustering.as_ref().is_none_or(accepts)
     }
 
     /// The Sentinels' connections to the hello channel.
@@ -207,7 +197,7 @@ impl Node {
         }
     }
 
-    /// Whether a replica that knows nothing of lossless mode could be promoted automatically.
+    /// Whether a replica that knows nothing of lossless mode could be promoted by Sentinels.
     fn has_foreign_replica(&self, now: Instant) -> bool {
         let is_foreign = |replica: &Replica| {
             let is_server = replica.stage == ReplicaState::Online && replica.handshake.port != 0;
@@ -215,10 +205,7 @@ impl Node {
                 !replica.holdfast || self.lossless.has_announced_for(COPY_TIMEOUT, now);
             is_server && replica.handshake.copy.is_none() && has_had_time
         };
-        let has_voters = match &self.clustering {
-            Some(cluster) => cluster.topology().is_some_and(|topology| topology.has_foreign_voters),
-            None => self.is_monitored_by_sentinels(),
-        };
-        has_voters && self.replica_links.replicas().iter().any(|(_, replica)| is_foreign(replica))
+        self.is_monitored_by_sentinels()
+            && self.replica_links.replicas().iter().any(|(_, replica)| is_foreign(replica))
     }
 }

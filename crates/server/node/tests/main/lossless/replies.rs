@@ -1,12 +1,14 @@
 //! What waits for a commit, and for how long.
 
-use super::{WITNESSES, assert_error, cut, durable, replies, send, shard, with_replica};
+use super::{
+    WITNESSES, assert_error, cut, durable, prevent_failover, replies, send, shard, volatile,
+};
 use crate::deployment::{line, request};
 use machine::Span;
 
 #[test]
 fn nothing_reveals_a_write_before_the_replica_has_it() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     assert_eq!(d.ask(0, "CONFIG SET notify-keyspace-events KA min-replicas-to-write 1"), "OK");
     let subscriber = send(&mut d, 0, &["SUBSCRIBE __keyspace@0__:list"]);
     let blocked = send(&mut d, 0, &["BLPOP queue 0"]);
@@ -33,7 +35,7 @@ fn nothing_reveals_a_write_before_the_replica_has_it() {
 
 #[test]
 fn a_read_of_a_committed_key_does_not_wait() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     d.world.pause(d.machines[1]);
     let writer = send(&mut d, 0, &["SET new 1"]);
     assert_eq!(replies(&send(&mut d, 0, &["GET old"])), ["1"]);
@@ -42,7 +44,7 @@ fn a_read_of_a_committed_key_does_not_wait() {
 
 #[test]
 fn a_hung_replica_is_removed_after_a_second_and_joins_again() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     d.world.pause(d.machines[1]);
     let writer = send(&mut d, 0, &["SET new 1"]);
     d.world.run_for(Span::millis(700));
@@ -57,14 +59,14 @@ fn a_hung_replica_is_removed_after_a_second_and_joins_again() {
 
 #[test]
 fn a_dead_replica_delays_no_write_for_long() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     d.world.kill(d.machines[1]);
     assert_eq!(replies(&send(&mut d, 0, &["SET new 1"])), ["OK"]);
 }
 
 #[test]
 fn with_a_minimum_a_write_waits_until_the_timeout_and_its_key_cannot_be_read() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     assert_eq!(d.ask(0, "CONFIG SET min-replicas-to-write 1"), "OK");
     d.world.pause(d.machines[1]);
     let writer = send(&mut d, 0, &["SET new 1"]);
@@ -80,7 +82,7 @@ fn with_a_minimum_a_write_waits_until_the_timeout_and_its_key_cannot_be_read() {
 
 #[test]
 fn held_replies_have_a_memory_bound() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     assert_eq!(d.ask(0, "CONFIG SET min-replicas-to-write 1"), "OK");
     d.try_ask(0, request(&[b"SET", b"large", &[7; 1 << 20]])).expect("a reply");
     d.world.pause(d.machines[1]);
@@ -96,7 +98,8 @@ fn held_replies_have_a_memory_bound() {
 
 #[test]
 fn without_a_witness_majority_commands_wait_and_are_then_rejected() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
+    prevent_failover(&mut d);
     cut(&mut d, 0, &WITNESSES[..1]);
     d.world.run_for(Span::secs(3));
     assert_eq!((d.ask(0, "GET old"), d.count(0, "lossless_witnesses_reachable")), ("1".into(), 2));
@@ -116,9 +119,11 @@ fn without_a_witness_majority_commands_wait_and_are_then_rejected() {
 #[test]
 fn a_slow_command_and_a_paused_witness_fail_no_request() {
     let mut d = shard(|config| {
-        with_replica(config);
+        volatile(config);
         config.admission.debug_command = node::config::Allowed::Yes;
     });
+    // These servers have no lease keeper.
+    prevent_failover(&mut d);
     for witness in WITNESSES {
         assert_eq!(d.ask(witness, "CLIENT PAUSE 20000 ALL"), "OK");
     }
@@ -131,7 +136,7 @@ fn a_slow_command_and_a_paused_witness_fail_no_request() {
 
 #[test]
 fn a_message_waits_only_for_the_writes_of_its_publisher() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     let subscribers =
         ["a", "b", "c", "d"].map(|channel| send(&mut d, 0, &[&format!("SUBSCRIBE {channel}")]));
     let received = || subscribers.each_ref().map(|client| replies(client).len() - 1);
@@ -148,7 +153,7 @@ fn a_message_waits_only_for_the_writes_of_its_publisher() {
 
 #[test]
 fn an_uncommitted_library_is_not_revealed() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     d.world.pause(d.machines[1]);
     let code = b"#!lua name=l\nredis.register_function('f', function() return 7 end)";
     let loader = send(&mut d, 0, &[]);
@@ -164,7 +169,7 @@ fn an_uncommitted_library_is_not_revealed() {
 
 #[test]
 fn a_replaced_primary_confirms_no_watch() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     let watcher = send(&mut d, 0, &["WATCH old", "MULTI"]);
     cut(&mut d, 0, &[1, 2, 3, 4]);
     assert_eq!([d.ask(1, "REPLICAOF NO ONE"), d.ask(1, "INCR old")], ["OK", ":2"]);
@@ -175,7 +180,7 @@ fn a_replaced_primary_confirms_no_watch() {
 
 #[test]
 fn a_demoted_primary_confirms_no_watch_although_it_lags() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     let watcher = send(&mut d, 0, &["WATCH old", "MULTI"]);
     assert_eq!(d.ask(0, "FAILOVER"), "OK");
     d.wait(0, "master_link_status", "up");

@@ -1,14 +1,15 @@
 //! Failovers and restarts.
 
 use super::{WITNESSES, assert_error, assert_serves, cut, durable, replies, send, shard};
-use super::{configured, with_replica, with_two_replicas};
+use super::{prevent_failover, volatile, with_two_replicas};
 use crate::deployment::{Deployment, ip, line};
 use machine::Span;
 use node::config::Config;
+use wire::value::Value;
 
 #[test]
 fn a_replaced_primary_acknowledges_nothing_and_follows_its_successor() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     cut(&mut d, 0, &[1, 2, 3, 4]);
     let writer = send(&mut d, 0, &["SET lost 1"]);
     assert_eq!(d.ask(1, "REPLICAOF NO ONE"), "OK");
@@ -22,7 +23,7 @@ fn a_replaced_primary_acknowledges_nothing_and_follows_its_successor() {
 
 #[test]
 fn a_frozen_primary_serves_no_stale_read() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     let reader = send(&mut d, 0, &[]);
     d.world.pause(d.machines[0]);
     assert_eq!(d.ask(1, "REPLICAOF NO ONE"), "OK");
@@ -36,7 +37,7 @@ fn a_frozen_primary_serves_no_stale_read() {
 
 #[test]
 fn replicaof_no_one_does_not_replace_a_serving_primary() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     let term = d.info(0, "lossless_term");
     assert_error(&mut d, 1, "REPLICAOF NO ONE", "the shard's primary is serving");
     let transaction = send(&mut d, 1, &["MULTI", "REPLICAOF NO ONE", "EXEC"]);
@@ -48,21 +49,21 @@ fn replicaof_no_one_does_not_replace_a_serving_primary() {
 
 #[test]
 fn a_sentinel_replaces_a_serving_primary() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     send(&mut d, 1, &["CLIENT SETNAME sentinel-1-cmd", "MULTI", "REPLICAOF NO ONE", "EXEC"]);
     assert_serves(&mut d, 1, "INCR old", ":2");
 }
 
 #[test]
 fn the_lease_of_a_killed_primary_is_not_waited_for() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     d.world.kill(d.machines[0]);
     assert_eq!(replies(&send(&mut d, 1, &["REPLICAOF NO ONE", "INCR old"])), ["OK", ":2"]);
 }
 
 #[test]
 fn an_out_of_sync_replica_is_promoted_only_by_a_takeover() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     cut(&mut d, 0, &[1]);
     assert_eq!(d.ask(0, "SET new 1"), "OK");
     d.world.kill(d.machines[0]);
@@ -74,31 +75,32 @@ fn an_out_of_sync_replica_is_promoted_only_by_a_takeover() {
 }
 
 #[test]
-fn a_restarted_primary_gets_its_data_and_role_back() {
+fn a_primary_that_restarts_without_its_data_is_replaced() {
     for loses_files in [false, true] {
-        let mut d = shard(configured);
+        let mut d = shard(volatile);
         d.world.kill(d.machines[0]);
         for file in ["lossless-6379.conf", "replicas-6379.conf"].iter().filter(|_| loses_files) {
             d.world.remove_file(d.hosts[0], file);
         }
         d.restart(0);
-        assert_ne!(d.ask(0, "GET old"), "(null)");
-        assert_serves(&mut d, 0, "GET old", "1");
-        d.wait(0, "lossless", "ok");
-        assert_eq!(d.info(1, "role"), "slave");
+        assert_ne!(d.try_ask(0, line("GET old")), Some(Value::Null));
+        assert_serves(&mut d, 1, "GET old", "1");
+        d.wait(0, "lossless_in_sync", "1");
+        assert_eq!([d.info(0, "role"), d.ask(0, "GET old")], ["slave", "1"]);
     }
 }
 
 #[test]
-fn failover_and_replicaof_swap_the_roles_without_a_resync() {
-    let mut d = shard(with_replica);
-    assert_error(&mut d, 0, &format!("REPLICAOF {} 6379", ip(5)), "in-sync replicas");
-    assert_eq!(d.ask(0, "FAILOVER"), "OK");
-    assert_eq!(replies(&send(&mut d, 0, &["INCR old"]))[0][..9], *"-READONLY");
-    assert_serves(&mut d, 1, "INCR old", ":2");
-    d.wait(1, "lossless", "ok");
-    assert_eq!(d.ask(1, &format!("REPLICAOF {} 6379", ip(0))), "OK");
-    assert_serves(&mut d, 0, "INCR old", ":3");
+fn failover_swaps_the_roles_without_a_resync_and_replicaof_is_refused() {
+    let mut d = shard(volatile);
+    assert_error(&mut d, 0, &format!("REPLICAOF {} 6379", ip(1)), "send it FAILOVER");
+    assert_error(&mut d, 1, &format!("REPLICAOF {} 6379", ip(5)), "send it FAILOVER");
+    for (old, new, count) in [(0, 1, ":2"), (1, 0, ":3")] {
+        assert_eq!(d.ask(old, "FAILOVER"), "OK");
+        assert_serves(&mut d, new, "INCR old", count);
+        d.wait(old, "lossless_in_sync", "1");
+        d.wait(new, "lossless", "ok");
+    }
     assert_eq!([0, 1].map(|server| d.count(server, "sync_full")), [1, 0]);
 }
 
@@ -113,6 +115,7 @@ fn a_shard_with_appendfsync_always_survives_a_total_power_failure() {
             d.world.power_on(d.hosts[server]);
             d.restart(server);
         }
+        d.world.run_for(Span::secs(5));
         assert_eq!(d.ask(survivor, "REPLICAOF NO ONE"), "OK");
         if survivor == 0 {
             // The command does nothing on a primary, which waits for the other copy without limit.
@@ -137,7 +140,7 @@ fn a_weaker_fsync_policy_gives_up_the_copy_id_across_a_crash() {
 
 #[test]
 fn a_clean_shutdown_keeps_the_copy_id_once() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     let copies = [0, 1].map(|server| d.info(server, "lossless_copy"));
     d.shut_down(0, "SHUTDOWN SAVE");
     d.shut_down(1, "SHUTDOWN SAVE");
@@ -159,19 +162,6 @@ fn a_clean_shutdown_keeps_the_copy_id_once() {
 }
 
 #[test]
-fn the_last_copy_is_not_overwritten_by_a_full_resync() {
-    let mut d = shard(with_replica);
-    d.world.kill(d.machines[0]);
-    d.follow(1, 5);
-    d.world.run_for(Span::secs(5));
-    assert!(d.logged(1, "Delaying the full resync") > 0);
-    assert_eq!(d.ask(1, "GET old"), "1");
-    assert_eq!(d.ask(1, "LOSSLESS FORGET"), "OK");
-    d.wait(1, "master_link_status", "up");
-    assert_eq!((d.ask(1, "GET old"), d.info(1, "lossless")), ("(null)".into(), "off".into()));
-}
-
-#[test]
 fn the_other_replicas_follow_a_promoted_replica() {
     let mut d = with_two_replicas();
     assert_eq!(d.ask(0, &format!("FAILOVER TO {} 6379", ip(1))), "OK");
@@ -184,104 +174,24 @@ fn the_other_replicas_follow_a_promoted_replica() {
 }
 
 #[test]
-fn a_chained_replica_stays_chained_in_a_failover() {
-    let mut d = with_two_replicas();
-    // It has to know the old primary's record to notice the change.
-    d.attach(4, 0);
-    d.wait(4, "lossless_in_sync", "1");
-    d.attach(4, 5);
-    d.wait(4, "lossless_in_sync", "0");
-    assert_eq!(d.ask(0, &format!("FAILOVER TO {} 6379", ip(1))), "OK");
-    assert_serves(&mut d, 1, "INCR old", ":2");
-    d.world.run_for(Span::secs(5));
-    assert_eq!((d.info(4, "master_host"), d.ask(4, "GET old")), (ip(5).to_string(), "2".into()));
-}
-
-#[test]
-fn a_promoted_server_that_restarts_with_its_old_replicaof_gets_its_role_back() {
-    for loses_state_file in [false, true] {
-        let mut d = shard(with_replica);
-        assert_eq!(d.ask(0, "FAILOVER"), "OK");
-        assert_serves(&mut d, 1, "INCR old", ":2");
-        d.wait(0, "lossless_in_sync", "1");
-        d.world.kill(d.machines[1]);
-        if loses_state_file {
-            d.world.remove_file(d.hosts[1], "lossless-6379.conf");
-        }
-        d.restart(1);
-        assert_serves(&mut d, 1, "INCR old", ":3");
-    }
-}
-
-#[test]
-fn a_promoted_server_that_restarts_without_files_does_not_stay_chained() {
-    let mut d = with_two_replicas();
-    assert_eq!(d.ask(0, &format!("FAILOVER TO {} 6379", ip(1))), "OK");
-    assert_serves(&mut d, 1, "INCR old", ":2");
-    for server in [0, 5] {
-        d.wait(server, "master_host", &ip(1).to_string());
-    }
-    d.world.run_for(Span::secs(2));
-    d.world.kill(d.machines[1]);
-    d.world.remove_file(d.hosts[1], "lossless-6379.conf");
-    assert_eq!(d.ask(5, "REPLICAOF NO ONE"), "OK");
-    d.wait(5, "lossless_copies", "2");
-    d.restart(1);
-    d.wait(1, "master_link_status", "up");
-    // A chained replica hears of the record when that changes.
-    d.attach(4, 5);
-    d.wait(1, "lossless_in_sync", "1");
-    assert_eq!(d.info(1, "master_host"), ip(5).to_string());
-}
-
-#[test]
 fn failover_does_not_promote_a_replica_that_has_left_the_shard() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
+    // The manager would admit the replica again.
+    assert_eq!(d.ask(0, "CONFIG SET deployment-paused yes"), "OK");
     d.world.run_for(Span::secs(1));
     let forget = send(&mut d, 1, &[]);
     let failover = send(&mut d, 0, &[]);
     forget.borrow_mut().outgoing.push_back(line("LOSSLESS FORGET"));
     failover.borrow_mut().outgoing.push_back(line("FAILOVER"));
     d.world.run_for(Span::secs(3));
-    assert_eq!(
-        (replies(&failover), d.logged(1, "Failover request received")),
-        (vec!["OK".into()], 1)
-    );
+    assert_eq!(replies(&failover), ["OK"]);
     assert_eq!(d.info(1, "role"), "slave");
     assert_serves(&mut d, 0, "INCR old", ":2");
 }
 
 #[test]
-fn replicas_keep_the_hostname_of_a_primary_that_gets_its_role_back() {
-    let mut d = with_two_replicas();
-    for replica in [1, 5] {
-        assert_eq!(d.ask(replica, "REPLICAOF s0 6379"), "OK");
-        d.wait(replica, "master_link_status", "up");
-    }
-    d.wait(0, "lossless_copies", "3");
-    d.restart(0);
-    assert_serves(&mut d, 0, "GET old", "1");
-    d.wait(0, "connected_slaves", "2");
-    assert_eq!([1, 5].map(|replica| d.info(replica, "master_host")), ["s0", "s0"]);
-}
-
-#[test]
-fn the_role_returns_although_the_interim_primary_restarts_too() {
-    let mut d = with_two_replicas();
-    for replica in [1, 5] {
-        assert_eq!(d.ask(replica, "CONFIG SET repl-diskless-sync-delay 5"), "OK");
-    }
-    d.restart(0);
-    d.wait(1, "lossless_serving", "1");
-    d.wait(5, "master_host", &ip(1).to_string());
-    d.world.run_for(Span::secs(1));
-    d.restart(1);
-    assert_serves(&mut d, 0, "GET old", "1");
-}
-
-#[test]
 fn a_shard_resumes_from_copied_directories() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     for server in [0, 1] {
         d.shut_down(server, "SHUTDOWN SAVE");
         d.world.copy_directory(d.hosts[server]);
@@ -295,11 +205,11 @@ fn a_shard_resumes_from_copied_directories() {
 #[test]
 fn a_primary_that_restarts_on_a_full_disk_is_replaced() {
     let with_aof = |config: &mut Config| {
-        with_replica(config);
+        volatile(config);
         config.aof.on = true;
     };
     let cases: [(fn(&mut Config), _); 3] =
-        [(with_replica, Some("SHUTDOWN SAVE")), (with_replica, None), (with_aof, None)];
+        [(volatile, Some("SHUTDOWN SAVE")), (volatile, None), (with_aof, None)];
     for (adjust, shutdown) in cases {
         let mut d = shard(adjust);
         if let Some(command) = shutdown {
@@ -317,7 +227,8 @@ fn a_primary_that_restarts_on_a_full_disk_is_replaced() {
 
 #[test]
 fn a_restore_outlasts_a_crash_until_the_takeover() {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
+    prevent_failover(&mut d);
     assert_eq!(d.ask(0, "SAVE"), "OK");
     let backup = d.world.file(d.hosts[0], "dump.rdb").expect("a dump").to_vec();
     assert_eq!(d.ask(0, "FLUSHALL"), "OK");
@@ -336,7 +247,7 @@ fn a_restore_outlasts_a_crash_until_the_takeover() {
 
 /// Server 0 is paused, and server 1 has replaced it. Both need a replica to write.
 fn with_paused_primary() -> Deployment {
-    let mut d = shard(with_replica);
+    let mut d = shard(volatile);
     (0..2).for_each(|server| assert_eq!(d.ask(server, "CONFIG SET min-replicas-to-write 1"), "OK"));
     d.world.pause(d.machines[0]);
     assert_eq!([d.ask(1, "REPLICAOF NO ONE"), d.ask(1, "GET old")], ["OK", "1"]);
@@ -376,7 +287,7 @@ fn every_kind_of_data_file_records_its_term() {
         &["PING"],
     ];
     for commands in cases {
-        let mut d = shard(if commands == ["SAVE"] { with_replica } else { durable });
+        let mut d = shard(if commands == ["SAVE"] { volatile } else { durable });
         assert_eq!(d.ask(0, "FAILOVER"), "OK");
         assert_serves(&mut d, 1, "INCR old", ":2");
         d.wait(0, "lossless_data_term", "2");

@@ -171,8 +171,7 @@ fn unsaved_directives(report: &mut Report<'_>, shard: &Shard) {
             "After a restart without its directory, {} would accept writes outside lossless mode.",
             report.names(&unsaved)
         );
-        let remedy = "Send it CONFIG REWRITE, or restart it with the directives lossless and \
-                      lossless-witnesses.";
+        let remedy = "Send it CONFIG REWRITE, or add the deployment-* directives to its options.";
         report.add("lossless-mode", Severity::Critical, message, remedy);
     }
 }

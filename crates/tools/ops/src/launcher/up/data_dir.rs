@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 /// The configuration file of a server in a Sentinel deployment.
 pub(super) const SERVER: &str = "server.conf";
 
-/// An empty file, which says that the cluster in its directory manages itself.
+/// An empty file, which says that the servers in its directory get the `deployment-*` directives.
 const SELF_MANAGING: &str = "self-managing";
 
 /// The nodes' directories, sorted by the port that names them.
@@ -20,33 +20,61 @@ fn node_dirs(dir: &Path) -> Vec<(u16, PathBuf)> {
     found
 }
 
-/// Whether a server in the directory has been in lossless mode.
-pub(super) fn has_lossless_state(dir: &Path) -> bool {
-    node_dirs(dir)
-        .iter()
-        .any(|(port, directory)| directory.join(format!("lossless-{port}.conf")).exists())
+/// Whether a release up to 0.4.0 has left a server in lossless mode, without a deployment.
+fn has_undeclared_shard(dir: &Path) -> bool {
+    let states = node_dirs(dir).into_iter().filter_map(|(port, directory)| {
+        fs::read_to_string(directory.join(format!("lossless-{port}.conf"))).ok()
+    });
+    let states = states.collect::<Vec<_>>().join("\n");
+    let has_line = |keyword| states.lines().any(|line| line.starts_with(keyword));
+    has_line("record ") && !has_line("deployment ")
 }
 
-/// Returns whether the cluster in the directory manages itself. A new one does, unless `is_manual`,
-/// and the directory records that. Nodes that have files without this record are a manual cluster.
-pub(super) fn choose_management(dir: &Path, is_manual: bool) -> Result<bool, String> {
+/// What the options of `up` ask for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Management {
+    /// No `deployment-*` directives.
+    Manual,
+    /// These directives, unless the directory has servers without them.
+    IfNew,
+    /// Whatever the directory has.
+    AsBefore,
+    /// These directives, also for existing servers.
+    Deployment,
+}
+
+/// Returns whether the servers in the directory get the `deployment-*` directives, and records that
+/// in the directory.
+pub(super) fn choose_management(dir: &Path, wanted: Management) -> Result<bool, String> {
     let marker = dir.join(SELF_MANAGING);
-    if marker.exists() && is_manual {
+    let has_files = |(_, directory): &(u16, PathBuf)| {
+        ["nodes.conf", "dump.rdb", "appendonlydir"].iter().any(|name| directory.join(name).exists())
+    };
+    let is_deployment = marker.exists()
+        || has_undeclared_shard(dir)
+        || wanted == Management::Deployment
+        || wanted == Management::IfNew && !node_dirs(dir).iter().any(has_files);
+    if is_deployment && wanted == Management::Manual {
         let dir = dir.display();
         return Err(format!(
             "{dir} holds a self-managing cluster. Omit --manual, or choose another --dir"
         ));
-    } else if marker.exists() {
-        return Ok(true);
     }
-    let has_files = |(_, directory): &(u16, PathBuf)| {
-        ["nodes.conf", "dump.rdb", "appendonlydir"].iter().any(|name| directory.join(name).exists())
-    };
-    if is_manual || node_dirs(dir).iter().any(has_files) {
-        return Ok(false);
+    if is_deployment && !marker.exists() {
+        let written = fs::File::create(&marker).and_then(|_| fs::File::open(dir)?.sync_all());
+        written.map_err(|error| format!("{}: {error}", marker.display()))?;
     }
-    let written = fs::File::create(&marker).and_then(|_| fs::File::open(dir)?.sync_all());
-    written.map(|()| true).map_err(|error| format!("{}: {error}", marker.display()))
+    Ok(is_deployment)
+}
+
+/// Gives a server the witness file that a Sentinel of a release up to 0.4.0 has left. The server
+/// thereby becomes that witness, and its shard finds it at the new address.
+pub(super) fn move_witness(dir: &Path, sentinel: u16, server: u16) -> Result<(), String> {
+    let [from, to] = [sentinel, server].map(|port| dir.join(format!("{port}/witness-{port}.conf")));
+    if !from.exists() || to.exists() {
+        return Ok(());
+    }
+    fs::rename(&from, &to).map_err(|error| format!("cannot move {}: {error}", from.display()))
 }
 
 /// Fails if nodes of a killed `up` are still running in the directory.

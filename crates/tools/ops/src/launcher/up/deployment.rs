@@ -12,9 +12,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub(super) const NAME: &str = "local";
 
 /// The directives of each server, for a deployment on these ports.
-pub(super) fn directives(ports: Range<u16>) -> Vec<String> {
+pub(super) fn directives(name: &str, ports: Range<u16>) -> Vec<String> {
     let peers = Vec::from_iter(ports.map(|port| format!("{HOST}:{port}"))).join(" ");
-    let identity = ["--deployment-name", NAME, "--deployment-peers", &peers];
+    let identity = ["--deployment-name", name, "--deployment-peers", &peers];
     identity.map(String::from).into()
 }
 

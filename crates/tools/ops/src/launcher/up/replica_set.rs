@@ -68,7 +68,7 @@ fn server(
     ] {
         args.extend([name, value].map(String::from));
     }
-    args.extend(deployment::directives(all.clone()));
+    args.extend(deployment::directives(NAME, all.clone()));
     args.extend(options.directives.iter().cloned());
     let process = Process::new("server", port, dir, args, FIRST_PAUSE)?;
     Ok(process.with_password(&["requirepass"], &access.connector))

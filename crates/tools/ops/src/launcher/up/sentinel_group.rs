@@ -4,9 +4,10 @@
 //! record the current primary.
 
 use super::access::Access;
+use super::data_dir::Management;
 use super::process::{self, Process};
 use super::role::Roles;
-use super::{HOST, Options, PASSWORD_DIRECTIVES, START, data_dir, lossless};
+use super::{HOST, Options, PASSWORD_DIRECTIVES, START, data_dir, deployment, lossless};
 use client::reply::{field, info_field};
 use client::{Connector, Sentinels, TlsOptions, wait_until};
 use std::fs;
@@ -46,6 +47,8 @@ struct Group {
     /// For the servers. The Sentinels have no password.
     access: Access,
     roles: Roles,
+    /// The servers have the `deployment-*` directives.
+    is_deployment: bool,
 }
 
 /// Runs until Ctrl-C.
@@ -64,7 +67,7 @@ pub(super) fn run(options: &Options) -> Result<(), String> {
     check_ports(options.port)?;
     let mut group = Group::prepare(options, access)?;
     let stop = super::stop_at_signals()?;
-    let result = group.form(options, &stop).map(|()| {
+    let result = group.form(&stop).map(|()| {
         let dashboard = super::start_dashboard(options, &group.sentinels, &group.access);
         group.show(&dashboard);
         group.watch(!options.no_restart, &stop);
@@ -106,11 +109,19 @@ fn write_once(path: &Path, text: &str) -> Result<(), String> {
 impl Group {
     /// Creates the directories and configuration files without starting anything.
     fn prepare(options: &Options, access: Access) -> Result<Self, String> {
-        let mut group =
-            Group { servers: Vec::new(), sentinels: Vec::new(), access, roles: Roles::default() };
+        let wanted = if options.lossless { Management::Deployment } else { Management::AsBefore };
+        let mut group = Group {
+            servers: Vec::new(),
+            sentinels: Vec::new(),
+            access,
+            roles: Roles::default(),
+            is_deployment: data_dir::choose_management(&options.dir, wanted)?,
+        };
         let tls = &group.access.tls;
         let first = options.port;
+        let declaration = deployment::directives(NAME, first..first + COUNT);
         for port in first..first + COUNT {
+            data_dir::move_witness(&options.dir, port + OFFSET, port)?;
             let more = [
                 ("--appendonly", "yes"),
                 // Start a full resync without waiting for more replicas.
@@ -118,7 +129,8 @@ impl Group {
                 ("--enable-debug-command", "local"),
             ];
             let more = more.iter().flat_map(|(name, value)| [*name, *value]);
-            let more = more.chain(lossless::directives(options).iter().copied());
+            let declaration = declaration.iter().filter(|_| group.is_deployment);
+            let more = more.chain(declaration.map(String::as_str));
             let more = more.chain(options.directives.iter().map(String::as_str));
             let server = node("server", options, port, tls, data_dir::SERVER, more, SERVER_PAUSE)?;
             write_once(&server.dir.join(data_dir::SERVER), "")?;
@@ -160,17 +172,16 @@ impl Group {
     }
 
     /// Starts the servers, then the Sentinels, and waits until they know each other.
-    fn form(&mut self, options: &Options, stop: &AtomicBool) -> Result<(), String> {
+    fn form(&mut self, stop: &AtomicBool) -> Result<(), String> {
         println!("Starting a primary and its replicas...");
         start(&mut self.servers)?;
-        // A lossless primary accepts replicas only once it has reached its witnesses.
-        if !data_dir::has_lossless_state(&options.dir) {
-            self.wait(stop, "the replicas have not synchronized", Group::is_linked)?;
+        if self.is_deployment {
+            deployment::wait_until_ready(&mut self.servers, &self.access, stop)?;
         }
+        self.wait(stop, "the replicas have not synchronized", Group::is_linked)?;
         println!("Starting the Sentinels...");
         start(&mut self.sentinels)?;
-        self.wait(stop, "the Sentinels do not agree", Group::is_monitored)?;
-        lossless::enable(options, self.sentinels[0].port, &self.access)
+        self.wait(stop, "the Sentinels do not agree", Group::is_monitored)
     }
 
     fn wait(

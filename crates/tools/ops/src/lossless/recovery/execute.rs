@@ -10,7 +10,7 @@ use survey::{Kind, Node};
 use transfer::discard::Proof;
 
 impl Recovery<'_> {
-    /// Refuses a plan that a server would reject, because of its version or of the user. The probe
+    /// Refuses a plan that a server would reject, because it is loading or of the user. The probe
     /// has an invalid argument, and so no effect.
     pub(super) fn check_support(&self, situation: &Situation) -> Result<()> {
         for (index, step) in &situation.plan.steps {
@@ -19,12 +19,6 @@ impl Recovery<'_> {
             let Err(error) = probe else { continue };
             if error.is(Code::Loading) || step.enters_generation() && error.is(Code::NoPerm) {
                 return Err(Error::Refused(format!("Nothing was changed. {error}")));
-            } else if step.enters_generation() && error.is(Code::UnknownSubcommand) {
-                return Err(Error::Refused(format!(
-                    "Nothing was changed. {} runs a version of Holdfast without generations. \
-                     Upgrade it, or run this command with the binary of that version.",
-                    node.name()
-                )));
             }
         }
         Ok(())
