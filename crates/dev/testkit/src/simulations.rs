@@ -4,27 +4,26 @@
 /// of the time of `cargo systest simulation/new-seeds`.
 pub type Mode = (&'static str, &'static str, u32, f64);
 
-/// All modes.
-pub const MODES: [Mode; 21] = [
-    ("simulation", "", 500, 0.05),
-    ("subscribers", "--pubsub", 100, 0.05),
-    ("proxies", "--proxies", 100, 0.05),
-    ("streams", "--streams", 20, 0.05),
-    ("outages", "--outages", 60, 0.05),
-    ("sentinels", "--sentinels", 200, 0.05),
-    ("migrations", "--migrations", 40, 0.05),
-    ("mixed settings", "--mixed", 100, 0.05),
-    ("mixed sentinels", "--mixed --sentinels", 60, 0.05),
-    ("lossless mixed", "--lossless --mixed", 3, 0.05),
-    ("lossless mixed sentinels", "--lossless --mixed --sentinels", 12, 0.05),
-    ("lossless clusters", "--lossless", 6, 0.05),
-    ("lossless migrations", "--lossless --migrations", 4, 0.05),
-    ("lossless outages", "--lossless --outages", 8, 0.05),
-    ("lossless sentinels", "--lossless --sentinels", 30, 0.05),
-    ("lossless replication", "--lossless --replication", 56, 0.05),
-    ("deployments", "--deployments", 40, 0.05),
-    ("operator", "--operator", 56, 0.05),
+/// All modes. Most of the fixed seeds run deployments.
+pub const MODES: [Mode; 20] = [
+    ("simulation", "", 100, 0.05),
+    ("subscribers", "--pubsub", 20, 0.025),
+    ("proxies", "--proxies", 20, 0.025),
+    ("streams", "--streams", 10, 0.025),
+    ("outages", "--outages", 30, 0.05),
+    ("sentinels", "--sentinels", 60, 0.05),
+    ("migrations", "--migrations", 16, 0.05),
+    ("mixed settings", "--mixed", 20, 0.05),
+    ("mixed sentinels", "--mixed --sentinels", 24, 0.025),
+    ("lossless mixed", "--lossless --mixed", 8, 0.05),
+    ("lossless mixed sentinels", "--lossless --mixed --sentinels", 30, 0.05),
+    ("lossless clusters", "--lossless", 16, 0.075),
+    ("lossless migrations", "--lossless --migrations", 8, 0.075),
+    ("lossless outages", "--lossless --outages", 12, 0.05),
+    ("lossless sentinels", "--lossless --sentinels", 60, 0.05),
+    ("deployments", "--deployments", 40, 0.075),
+    ("operator", "--operator", 56, 0.075),
     ("sick hosts", "--sick-hosts", 42, 0.05),
-    ("exactly once", "--exactly-once", 100, 0.025),
-    ("exactly once in clusters", "--exactly-once-cluster", 10, 0.025),
+    ("exactly once", "--exactly-once", 100, 0.05),
+    ("exactly once in clusters", "--exactly-once-cluster", 10, 0.05),
 ];

@@ -8,7 +8,7 @@ use crate::partitions::separate;
 use crate::pubsub::PubSubRecord;
 use crate::resharder::Resharder;
 use crate::server::{self, NodeView, PORT, Settings, Shared, ip, new_ip};
-use crate::setup::{Console, client_host, draw_links};
+use crate::setup::{Console, client_host, draw_links, split_arguments};
 use crate::streams::StreamRecord;
 use cluster::{NodeId, Topology};
 use machine::{Address, Instant, Signal, Span};
@@ -65,6 +65,8 @@ pub(crate) struct DeploymentSpec {
     pub(crate) reads: bool,
     pub(crate) settings: Settings,
     pub(crate) lossless: Option<Spec>,
+    /// In a scripted run, the three witnesses of a lossless cluster.
+    pub(crate) witnesses: Vec<usize>,
 }
 
 /// The deployment of a scenario that sets nothing.
@@ -81,6 +83,7 @@ impl Default for DeploymentSpec {
             think_time: Span::millis(50),
             reads: false,
             lossless: None,
+            witnesses: Vec::new(),
             settings: Settings {
                 node_timeout: 2000,
                 backlog: 1 << 20,
@@ -182,6 +185,7 @@ impl Deployment {
             self.wait("all serve", Span::secs(5), Self::is_healthy)?;
         } else {
             self.join()?;
+            self.adopt_with_witnesses()?;
         }
         self.formed = self.world.time();
         let workload = Workload {
@@ -258,16 +262,7 @@ impl Deployment {
 
     /// Sends a command without waiting for the reply.
     pub(crate) fn send(&mut self, server: usize, words: &str) {
-        // Double quotes enclose one argument.
-        let mut arguments = Vec::new();
-        for (index, part) in words.split('"').enumerate() {
-            if index % 2 == 1 {
-                arguments.push(part);
-            } else {
-                arguments.extend(part.split_whitespace());
-            }
-        }
-        self.servers[server].console.send(&mut self.world, encode(&arguments));
+        self.servers[server].console.send(&mut self.world, encode(&split_arguments(words)));
     }
 
     /// The oldest reply to [`Deployment::send`] that has not been taken.
@@ -306,10 +301,14 @@ impl Server {
         let host = world.host(&format!("s{number}"), ip(number));
         let view = Rc::<RefCell<NodeView>>::default();
         view.borrow_mut().share = shape.settings.standalone.then_some((number, shape.primaries));
-        let directives = shape.lossless.as_ref().map(|spec| spec.directives(number));
-        let directives = Rc::new(RefCell::new(directives.unwrap_or_default()));
+        let directives = match &shape.lossless {
+            Some(spec) => spec.directives(number),
+            None if shape.witnesses.is_empty() => Directives::default(),
+            None => Directives::new(&shape.settings.aof),
+        };
+        let directives = Rc::new(RefCell::new(directives));
         let shared = Shared { directives: directives.clone(), view: view.clone(), changes };
-        let has_keeper = shape.lossless.is_some() || shape.settings.is_lossless();
+        let has_keeper = shape.lossless.is_some() || !shape.witnesses.is_empty();
         let [node, bus] = server::start(world, host, number, &shape.settings, has_keeper, shared);
         let [console, info_console] = [(); 2].map(|()| Console::start(world, host, PORT));
         let (health, occupant) = (Health::Running, None);
@@ -570,6 +569,7 @@ impl Deployment {
         // Unread replies belong to the previous process.
         server.info_console.discard_replies();
         self.invariants.offsets.on_exit(number);
+        server.directives.borrow_mut().read_settings_file(&self.world, server.host);
         if let Some(lossless) = &mut self.lossless {
             lossless.before_restart(&mut self.world, number);
         }
@@ -615,6 +615,13 @@ impl Deployment {
         let node = self.mark_dead(number).node;
         self.world.signal(node, Signal::Terminate);
         self.wait("it ends when asked to", Span::secs(30), |d| !d.world.is_alive(node)).map(|_| ())
+    }
+
+    /// Stops a process with SHUTDOWN SAVE, and waits for its exit.
+    pub(crate) fn shut_down(&mut self, number: usize) -> Outcome<()> {
+        let node = self.mark_dead(number).node;
+        self.send(number, "SHUTDOWN SAVE");
+        self.wait("it shuts down", Span::secs(30), |d| !d.world.is_alive(node)).map(|_| ())
     }
 
     /// Gives the host power again, and starts what ran on it.

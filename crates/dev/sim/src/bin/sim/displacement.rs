@@ -24,8 +24,6 @@ impl Deployment {
         let (world, server) = (&mut self.world, &mut self.servers[number]);
         world.set_address(server.host, unused_ip(server.host));
         let host = world.host(&format!("x{number}"), ip(number));
-        // The checks of lossless mode know only the servers' files, so it must not be a witness.
-        world.fill_disk(host, self.lossless.is_some());
         let machines =
             server::start(world, host, number, &self.shape.settings, false, Shared::default());
         server.occupant = Some(Occupant { host, machines });

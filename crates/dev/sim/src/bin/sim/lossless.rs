@@ -1,11 +1,12 @@
-//! `--lossless`: synchronous replication in the deployments of the other modes.
+//! `--lossless`: the servers of the other modes, adopted as a deployment.
 //!
-//! It adds clients whose history must be linearizable, and an operator. The operator changes the
-//! witnesses and the mode when the plan says so, and may restore a shard's service only after
+//! It adds clients whose history must be linearizable, and an operator. The operator declares and
+//! dissolves the deployment when the plan says so, and may restore a shard's service only after
 //! [`guarantee`] has shown that the shard cannot recover by itself.
 
 mod client;
 mod cluster;
+mod directives;
 mod guarantee;
 mod liveness;
 mod operator;
@@ -15,10 +16,10 @@ mod servers;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use guarantee::{Persistence, witness_file};
+pub(crate) use directives::Directives;
+pub(crate) use guarantee::Persistence;
 pub(crate) use liveness::{CALM, LIMIT as FAILOVER_LIMIT};
 pub(crate) use plan::{Change, Layout, Spec};
-pub(crate) use probe::Directives;
 pub(crate) use servers::Process;
 
 use crate::counter_client::Journal;
@@ -37,6 +38,8 @@ use std::rc::Rc;
 
 /// How long a restored primary runs before the operator's command, and must not serve its backup.
 const RESTORE_DELAY: Span = Span::secs(1);
+/// The time limit for a deployment without faults to become steady, before and after it dissolves.
+pub(crate) const LEAVING: Span = Span::secs(120);
 
 /// The clients, the operator and the checks of a lossless run.
 pub(crate) struct Lossless {
@@ -53,6 +56,10 @@ pub(crate) struct Lossless {
     unsteady: Option<String>,
     /// A procedure is replacing data, so the history cannot restart yet.
     is_replacing_data: bool,
+    /// The manager has adopted the servers, and has replaced every witness that has lost its file.
+    has_all_witnesses: bool,
+    /// When a witness last lost its file. The primaries notice that only after a moment.
+    witness_lost_at: u64,
 }
 
 /// What the lossless runs have exercised.
@@ -70,7 +77,7 @@ pub(crate) struct LosslessStats {
 }
 
 impl Lossless {
-    /// Starts the probes and clients. `processes` are the servers, followed by other witnesses.
+    /// Starts the probes and clients.
     pub(crate) fn start(
         world: &mut World,
         spec: &Spec,
@@ -80,10 +87,7 @@ impl Lossless {
     ) -> Self {
         let (servers, mut machines) = Servers::start(world, spec, processes);
         let history = Rc::new(RefCell::new(History::default()));
-        if spec.from_start {
-            history.borrow_mut().restart(0);
-        }
-        for (number, process) in servers.processes.iter().take(servers.count()).enumerate() {
+        for (number, process) in servers.processes.iter().enumerate() {
             // The reader stays on its server's side of every partition.
             let remote = client_hosts[number % client_hosts.len()];
             let writer_host = if spec.remote_writers { remote } else { process.host };
@@ -105,6 +109,8 @@ impl Lossless {
             disturbed_at: 0,
             unsteady: Some(String::from("no server has reported yet")),
             is_replacing_data: false,
+            has_all_witnesses: false,
+            witness_lost_at: 0,
         }
     }
 
@@ -117,21 +123,21 @@ impl Lossless {
         self.history.borrow_mut().suspend(discarded, now);
         self.unsteady = self.operator.check_steady(&self.servers, self.disturbed_at).err();
         if self.unsteady.is_none() && self.is_on() && !self.is_replacing_data {
-            self.operator.is_enabled = true;
+            self.has_all_witnesses = now >= self.witness_lost_at + CALM.0;
             self.history.borrow_mut().restart(now);
         }
         Ok(())
     }
 
-    /// Succeeds if the mode and the witnesses are as the operator wants them, every primary
+    /// Succeeds if the servers are in a deployment or not, as the operator wants, every primary
     /// serves, and every replica is in sync.
     pub(crate) fn check_steady(&self) -> Result<(), &str> {
         self.unsteady.as_deref().map_or(Ok(()), Err)
     }
 
-    /// Whether the operator wants the mode to be enabled.
+    /// Whether the operator wants the servers to be a deployment.
     pub(crate) fn is_on(&self) -> bool {
-        self.operator.wants_mode
+        self.operator.wants_deployment
     }
 
     /// Something has happened that the last reports cannot show.
@@ -159,14 +165,52 @@ impl Lossless {
         self.liveness.is_waiting()
     }
 
-    /// Starts a change of the mode or the witnesses. The operator repeats it until it succeeds.
-    pub(crate) fn configure(&mut self, world: &mut World, change: &Change) -> Outcome<()> {
-        if *change == Change::Disable {
-            self.history.borrow_mut().suspend(Tags::MAX, world.time());
+    /// Adds the `deployment-*` directives to the servers' files. The operator repeats CONFIG SET
+    /// until the running servers have them too.
+    pub(crate) fn enable(&mut self, world: &mut World) -> Outcome<()> {
+        self.operator.wants_deployment = true;
+        if self.operator.declares() {
+            for process in &self.servers.processes {
+                process.directives.borrow_mut().declaration.clone_from(&self.spec.declaration);
+            }
         }
-        self.operator.want(change);
         self.disturb(world.time());
         self.poll(world)
+    }
+
+    /// Removes the directives from the files of a steady deployment. Returns the commands of
+    /// `holdfast lossless disable`, each with its server, which the caller has to send in order.
+    pub(crate) fn disable(&mut self, now: u64) -> Vec<(usize, &'static str)> {
+        const PAUSE: &str = "CONFIG SET deployment-paused yes";
+        const UNDECLARE: &str =
+            r#"CONFIG SET deployment-name "" deployment-peers "" deployment-paused no"#;
+        self.history.borrow_mut().suspend(Tags::MAX, now);
+        self.operator.wants_deployment = false;
+        self.has_all_witnesses = false;
+        self.disturb(now);
+        for process in &self.servers.processes {
+            process.directives.borrow_mut().declaration.clear();
+        }
+        // Once a primary has left, the witnesses would elect a replica that has not.
+        let mut servers = Vec::from_iter(self.servers.reporting());
+        servers.sort_by_key(|(_, report)| report.primary().is_none());
+        let to_all = |command| servers.iter().map(move |(server, _)| (*server, command));
+        [PAUSE, "LOSSLESS FORGET", UNDECLARE].into_iter().flat_map(to_all).collect()
+    }
+
+    /// Selects a witness that may lose its file. Only one at a time may, because the loss of a
+    /// majority needs the recovery that `--operator` simulates.
+    pub(crate) fn dispensable_witness(&self, choice: usize) -> Option<usize> {
+        let (_, report) = self.servers.reporting().next().filter(|_| self.has_all_witnesses)?;
+        let witnesses = report.witnesses();
+        witnesses.get(choice % witnesses.len().max(1)).copied()
+    }
+
+    /// Removes the witness file of a dead server.
+    pub(crate) fn lose_witness_file(&mut self, world: &mut World, server: usize) {
+        self.has_all_witnesses = false;
+        self.witness_lost_at = world.time();
+        world.remove_file(self.servers.processes[server].host, &guarantee::witness_file());
     }
 
     /// A procedure begins that discards these counters on purpose.
@@ -187,21 +231,16 @@ impl Lossless {
         self.disturb(now);
     }
 
-    /// The operator has asked for a failover in plain replication.
-    pub(crate) fn on_manual_failover(&mut self) {
-        self.operator.has_moved_role = true;
-    }
-
     /// The data files of a dead server were removed or replaced.
     pub(crate) fn on_files_lost(&mut self, server: usize) {
         self.servers.on_files_lost(server);
     }
 
-    /// A dead server has lost its disk. Some seeds spare `lossless-PORT.conf`.
+    /// A dead server of a replica set has lost its disk. Some seeds spare `lossless-PORT.conf`.
     pub(crate) fn on_disk_lost(&self, world: &mut World, server: usize) {
         let process = &self.servers.processes[server];
         if self.spec.loses_state_file {
-            world.remove_file(process.host, &guarantee::state_file(process.address.port()));
+            world.remove_file(process.host, &guarantee::state_file());
         }
     }
 

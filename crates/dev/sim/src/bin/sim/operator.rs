@@ -66,7 +66,9 @@ impl Operator {
             d.expect_ok(primary, &format!("SET {} newer", marker(slot)))?;
             let replicas = d.replicas(primary);
             let restored = set_no_failover(d, &replicas, true).and_then(|()| {
-                let stopped = d.terminate(primary);
+                // On SIGTERM, a member of a deployment would hand its role over.
+                let stopped =
+                    if d.lossless.is_some() { d.shut_down(primary) } else { d.terminate(primary) };
                 d.kill(primary);
                 if d.lossless.is_some() {
                     d.lose_data(primary);

@@ -23,8 +23,8 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --exactly-once   a replica set whose primaries fail behind a proxy that stays up
   --exactly-once-cluster
                    the same for a cluster, also while its slots migrate
-  --lossless       with lossless mode, checking linearizability; combines with the above
-  --replication    with --lossless: a primary and its replicas, without Sentinels
+  --lossless       the servers of a run are adopted as a deployment, and checked for
+                   linearizability; combines with the options from --outages to --sentinels
   --mixed          different settings per node, reused addresses, restarts on full disks and WAIT;
                    combines with all but --outages
   --transcript     print what happened, with virtual times
@@ -60,8 +60,6 @@ pub(crate) enum Mode {
     Outages,
     /// Clusters under faults, with clients behind proxies.
     Proxies,
-    /// A primary with replicas and witnesses, and nothing else.
-    Replication,
     /// A primary with replicas that Sentinels watch.
     Sentinels,
     /// Clusters under faults, with producers and readers of streams.
@@ -69,7 +67,7 @@ pub(crate) enum Mode {
 }
 
 /// The option that selects each mode but the default.
-pub(crate) const MODES: [(&str, Mode); 12] = [
+pub(crate) const MODES: [(&str, Mode); 11] = [
     ("--deployments", Mode::Deployments),
     ("--operator", Mode::Operator),
     ("--sick-hosts", Mode::SickHosts),
@@ -79,7 +77,6 @@ pub(crate) const MODES: [(&str, Mode); 12] = [
     ("--migrations", Mode::Migrations),
     ("--outages", Mode::Outages),
     ("--proxies", Mode::Proxies),
-    ("--replication", Mode::Replication),
     ("--sentinels", Mode::Sentinels),
     ("--streams", Mode::Streams),
 ];
@@ -142,7 +139,6 @@ impl Options {
         }
         let Variant { mode, lossless, mixed } = options.variant;
         match mode {
-            Mode::Replication if !lossless => Err("--replication needs --lossless"),
             Mode::Outages if mixed => Err("--mixed does not combine with --outages"),
             Mode::Deployments if mixed || lossless => Err("--deployments combines with no mode"),
             Mode::Operator if mixed || lossless => Err("--operator combines with no mode"),
@@ -201,7 +197,7 @@ mod tests {
         let many = parse("--for 2m --seed-from ff0123456789").unwrap().unwrap();
         assert_eq!(many.first, 0xff01_2345 * 100_000);
         assert_eq!((many.time, many.count), (Some(Duration::from_secs(120)), None));
-        assert!(parse("--replication").is_err() && parse("--replication --lossless").is_ok());
+        assert!(parse("--operator --lossless").is_err() && parse("--outages --lossless").is_ok());
         assert_eq!(parse("--help"), Ok(None));
         assert!(parse("--seed").is_err() && parse("--seed x").is_err() && parse("what").is_err());
     }

@@ -1,7 +1,7 @@
 //! Generates a cluster run from a seed: the deployment and its faults.
 
 use crate::deployment::DeploymentSpec;
-use crate::lossless::Spec;
+use crate::lossless::{Layout, Spec};
 use crate::server::{Settings, Tuning};
 use crate::slot_jobs::Method;
 use machine::Span;
@@ -110,13 +110,16 @@ impl Plan {
         plan
     }
 
-    /// Adds lossless mode, and an AOF in half of the seeds.
+    /// Makes the cluster a deployment, with an AOF in half of the seeds.
     pub(crate) fn with_lossless(mut self) -> Self {
         let rng = &mut Spec::rng(self.seed);
         self.shape.settings.aof = Spec::aof(rng);
         // The lossless clients provide the load.
         self.shape.think_time = Span::millis(50);
-        let mut spec = Spec::new(rng, &self.shape.layout(self.single, self.faults.len()));
+        self.shape.fit_to_deployment();
+        let layout = self.shape.layout(self.single, self.faults.len());
+        let mut spec =
+            Spec::new(rng, &Layout { is_resharded: self.resharding.is_some(), ..layout });
         let tuning = &mut self.shape.settings.tuning;
         spec.manual_failover_only = tuning.replica_no_failover;
         // A primary whose last replica has migrated could never satisfy `min-replicas-to-write`.

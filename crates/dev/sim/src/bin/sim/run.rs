@@ -90,6 +90,7 @@ impl Run {
     fn run_faults(&mut self, plan: &Plan) -> Outcome<RunStats> {
         self.deployment.invariants.acknowledged.strict = plan.single;
         self.deployment.form()?;
+        self.deployment.enable_lossless()?;
         if plan.shape.joiners > 0 {
             self.deployment.add_shard()?;
         }
@@ -105,7 +106,6 @@ impl Run {
         if plan.streams {
             self.deployment.start_stream_clients(plan.seed);
         }
-        self.deployment.enable_lossless()?;
         self.deployment.run(Span::secs(2))?;
         for (number, fault) in plan.faults.iter().enumerate() {
             self.pass(fault.pause)?;
@@ -356,9 +356,6 @@ fn kill(d: &mut Deployment, server: usize, dump: bool, writes: u64) -> Outcome<(
     d.kill(server);
     if !dump {
         d.lose_data(server);
-        if let Some(lossless) = &d.lossless {
-            lossless.on_disk_lost(&mut d.world, server);
-        }
     }
     Ok(())
 }

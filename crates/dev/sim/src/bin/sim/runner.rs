@@ -138,10 +138,10 @@ fn run_seed(
             let plan = if lossless { plan.with_lossless() } else { plan };
             (plan.to_string(), outage::run(&plan))
         }
-        Mode::Sentinels | Mode::Replication => {
+        Mode::Sentinels => {
             let plan = sentinels::Plan::new(seed);
             let plan = if mixed { plan.with_full_disks_and_waits() } else { plan };
-            let plan = if lossless { plan.with_lossless(mode == Mode::Replication) } else { plan };
+            let plan = if lossless { plan.with_lossless() } else { plan };
             (plan.to_string(), sentinels::run(&plan))
         }
         _ => {
@@ -311,7 +311,7 @@ mod tests {
 
     #[test]
     fn lossless_seeds_that_once_failed_pass() {
-        let modes = [Mode::Usual, Mode::Outages, Mode::Sentinels, Mode::Replication];
+        let modes = [Mode::Usual, Mode::Outages, Mode::Sentinels];
         let mut all = LosslessStats::default();
         for stats in modes.into_iter().flat_map(|mode| replay(mode, true)) {
             all.add(&stats.lossless);

@@ -14,7 +14,6 @@
 mod transcript;
 
 use crate::deployment::{Deployment, DeploymentSpec, Health, Outcome};
-use crate::server::{PORT, ip};
 use machine::Span;
 use node::config::Aof;
 use sim::InboundPolicy;
@@ -64,10 +63,8 @@ pub(crate) fn deployment(line: &str) -> Outcome<(u64, DeploymentSpec)> {
             }
             "full-coverage" => shape.settings.full_coverage = value == "yes",
             "witnesses" => {
-                let address = |word| Ok(format!("{}:{PORT}", ip(self::number(word, 100)?)));
-                let addresses = value.split(',').map(address).collect::<Outcome<Vec<_>>>()?;
-                common.push(("lossless-witnesses", addresses.join(" ")));
-                common.push(("lossless", "yes".into()));
+                let servers = value.split(',').map(|word| self::number(word, 100));
+                shape.witnesses = servers.collect::<Outcome<_>>()?;
             }
             "lease" => common.push(("lossless-lease", value.into())),
             _ => return Err(format!("what is '{name}'?")),

@@ -3,7 +3,7 @@
 use crate::counter_client::{TAGS, slot_of};
 use crate::coverage::ObservedCluster;
 use crate::lossless::Directives;
-use crate::setup::new_node;
+use crate::setup::{load_settings, new_node};
 use cluster::NodeId;
 use cluster::message::ToNode;
 use cluster::topology::{Lease, Topology};
@@ -149,15 +149,10 @@ impl Default for Tuning {
 }
 
 impl Settings {
-    /// Whether a scenario has given the servers the lossless directives.
-    pub(crate) fn is_lossless(&self) -> bool {
-        self.overrides.iter().flatten().any(|(name, _)| *name == "lossless")
-    }
-
     fn config(&self, overrides: &[(&'static str, String)], lossless: &Directives) -> Config {
         let mut config = self.plain_config();
-        for (name, value) in overrides.iter().cloned().chain(lossless.lines()) {
-            config.apply(name, &[&value]).expect("a valid directive");
+        for (name, value) in overrides.iter().chain(lossless.lines()) {
+            config.apply(name, &[value]).expect("a valid directive");
         }
         config
     }
@@ -215,10 +210,13 @@ pub(crate) fn start(
     let own = settings.overrides.get(number).cloned().unwrap_or_default();
     let is_standalone = settings.standalone;
     let settings = Settings { overrides: Vec::new(), ..settings.clone() };
+    let saved = Rc::clone(&directives);
     let config = Rc::new(move || settings.config(&own, &directives.borrow()));
     let node_config = Rc::clone(&config);
     world.start(host, move |seed| {
-        let node = new_node(node_config(), seed, bus, None);
+        let mut config = node_config();
+        let settings = load_settings(saved.borrow().settings_file.as_deref(), &mut config);
+        let node = new_node(config, seed, bus, None).with_settings(settings);
         let node = if has_keeper { node.with_lease_keeper(keeper) } else { node };
         let NodeView { epoch, share, starts, .. } = view.take();
         view.replace(NodeView { epoch, share, starts: starts + 1, ..NodeView::default() });

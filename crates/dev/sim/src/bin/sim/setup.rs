@@ -1,8 +1,8 @@
 //! What all kinds of simulated deployments are built from.
 
 use machine::Address;
-use node::Node;
 use node::config::Config;
+use node::{Node, SharedSettings};
 use sim::local_client::{ClientQueue, LocalClient};
 use sim::{HostId, World};
 use std::cell::RefCell;
@@ -24,9 +24,31 @@ pub(crate) fn new_node(
     Node::new(node::Setup { config, secret, run_id, control, proxy })
 }
 
+/// Applies a deployment's settings file to a configuration, as a starting server does.
+pub(crate) fn load_settings(file: Option<&[u8]>, config: &mut Config) -> SharedSettings {
+    match file.map(|content| SharedSettings::load(content, config)) {
+        Some(Ok((settings, _))) => settings,
+        Some(Err(_)) => SharedSettings::after_damage(config),
+        None => SharedSettings::new(config),
+    }
+}
+
 /// The value of a field in a reply to INFO.
 pub(crate) fn info_field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
     info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+}
+
+/// Splits a command at spaces. Double quotes enclose one argument.
+pub(crate) fn split_arguments(line: &str) -> Vec<&str> {
+    let mut arguments = Vec::new();
+    for (index, part) in line.split('"').enumerate() {
+        if index % 2 == 1 {
+            arguments.push(part);
+        } else {
+            arguments.extend(part.split_whitespace());
+        }
+    }
+    arguments
 }
 
 /// Adds the host of a client.

@@ -1,7 +1,8 @@
 //! `--zones`: a large lossless cluster in three zones loses one of them.
 //!
 //! Each shard has its primary and its replica in different zones, and each zone has one of the
-//! three witnesses that all shards share. The nodes start from a complete nodes.conf.
+//! three witnesses that all shards share. The nodes start from a complete nodes.conf, and are then
+//! adopted as a deployment.
 
 use crate::deployment::{Deployment, Health, Outcome, Server};
 use crate::gossip_cost;
@@ -36,6 +37,8 @@ struct Zones {
 pub(crate) fn run(nodes: usize) -> Outcome<Vec<f64>> {
     let mut zones = Zones::start(nodes.div_ceil(2).max(ZONES));
     zones.write_all(Span::secs(30))?;
+    zones.deployment.stop_polling();
+    zones.deployment.adopt_with_witnesses()?;
     zones.deployment.world.run_for(Span::secs(3));
     println!("per second            sent by a node   CPU   by a witness   CPU");
     zones.measure("at rest", PERIOD, |_| Ok(()))?;
@@ -70,10 +73,7 @@ impl Zones {
     /// Server `n` is the primary of shard `n`, and server `shards + n` its replica.
     fn start(shards: usize) -> Self {
         let mut shape = gossip_cost::shape(shards);
-        let witnesses: Vec<String> =
-            (0..ZONES).map(|zone| format!("{}:{PORT}", ip(zone))).collect();
-        let directives = [("lossless-witnesses", witnesses.join(" ")), ("lossless", "yes".into())];
-        shape.settings.overrides = vec![directives.into(); 2 * shards];
+        shape.witnesses = (0..ZONES).collect();
         let mut keys = vec![(String::new(), 0); shards];
         for key in (0..50 * shards).map(|number| format!("k{number}")) {
             let slot = slot(key.as_bytes());

@@ -10,7 +10,7 @@ use crate::client;
 use crate::invariants::History;
 use crate::lossless::Persistence;
 use crate::server::PORT;
-use crate::setup::{Console, new_node};
+use crate::setup::{Console, load_settings, new_node};
 use deployment::{Report, Shape};
 use machine::{Address, Event, Instant, ListenOn, Machine, Now, Out};
 use node::config::Config;
@@ -304,13 +304,7 @@ impl Site {
         let saved = Rc::clone(&pod.saved_settings);
         pod.process = Some(world.start(pod.host, move |seed| {
             let mut config = config(&directives);
-            let settings = match &*saved.borrow() {
-                Some(content) => match SharedSettings::load(content, &mut config) {
-                    Ok((settings, _)) => settings,
-                    Err(_) => SharedSettings::after_damage(&config),
-                },
-                None => SharedSettings::new(&config),
-            };
+            let settings = load_settings(saved.borrow().as_deref(), &mut config);
             let node = new_node(config, seed, third, proxy).with_settings(settings);
             *shared.borrow_mut() =
                 Some((node.with_lease_keeper(keeper).with_hostname(&hostname), None));

@@ -5,7 +5,7 @@
 
 use super::servers::Servers;
 use crate::deployment::Outcome;
-use crate::server::server_at;
+use crate::server::{PORT, server_at};
 use node::config::Aof;
 use sim::World;
 use std::collections::BTreeMap;
@@ -40,8 +40,6 @@ pub(super) enum Verdict {
     NeedsFailover { to: usize },
     /// LOSSLESS TAKEOVER. This server was the last primary.
     CopiesLost { primary: usize },
-    /// LOSSLESS FORGET.
-    WitnessesLost,
 }
 
 /// The parts of a record (docs/reference/files.md) that matter here.
@@ -54,12 +52,12 @@ struct Record {
     witness_sets: Vec<Vec<String>>,
 }
 
-pub(crate) fn witness_file(port: u16) -> String {
-    format!("witness-{port}.conf")
+pub(super) fn witness_file() -> String {
+    format!("witness-{PORT}.conf")
 }
 
-pub(super) fn state_file(port: u16) -> String {
-    format!("lossless-{port}.conf")
+pub(super) fn state_file() -> String {
+    format!("lossless-{PORT}.conf")
 }
 
 /// Judges a shard by the oldest record that a candidate can find as the newest of a majority.
@@ -79,7 +77,7 @@ pub(super) fn judge(world: &World, servers: &Servers, shard: &str) -> Outcome<Ve
     };
     let readable = stored.values().flatten().filter(is_newest_of_majority);
     let Some(record) = readable.min_by_key(|record| record.position) else {
-        return Ok(Verdict::WitnessesLost);
+        return Err(format!("no majority of the witnesses of shard {shard} has its record"));
     };
     let intact = record.copies.iter().position(|(copy, server)| !servers.has_lost(*server, copy));
     Ok(match intact {
@@ -97,12 +95,12 @@ fn read_witnesses(
     shard: &str,
 ) -> Outcome<BTreeMap<String, Option<Record>>> {
     let mut stored = BTreeMap::new();
-    for process in &servers.processes {
-        let Some(file) = world.file(process.host, &witness_file(process.address.port())) else {
+    for (server, process) in servers.processes.iter().enumerate() {
+        let Some(file) = world.file(process.host, &witness_file()) else {
             continue;
         };
         let text = String::from_utf8_lossy(file);
-        let invalid = || format!("witness {} has an invalid file: {text}", process.address);
+        let invalid = || format!("witness {server} has an invalid file: {text}");
         let (mut id, mut record) = (None, None);
         for line in text.lines() {
             match line.split(' ').collect::<Vec<_>>()[..] {

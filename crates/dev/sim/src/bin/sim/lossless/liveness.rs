@@ -49,18 +49,10 @@ impl Liveness {
         let is_calm = self.is_calm(now);
         self.disturb(now);
         let Some(Some(report)) = servers.reports.get(primary) else { return };
-        let host = servers.processes[primary].host;
-        let is_on_host = |address: &&str| {
-            let mut neighbours = servers.processes.iter().filter(|process| process.host == host);
-            neighbours.any(|process| process.address.to_string() == *address)
-        };
-        let witnesses = || report.directives.witnesses.split(' ');
         let copies =
             report.field("lossless_copies").and_then(|text| text.parse().ok()).unwrap_or(0);
         let is_replaceable = report.is_set("lossless_serving")
             && copies > 1 + spec.min_replicas
-            && 2 * witnesses().filter(is_on_host).count() < witnesses().count()
-            && !spec.is_plain
             && !spec.manual_failover_only;
         let Some(shard) = report.shard().filter(|_| is_calm && is_replaceable) else { return };
         let millis = spec.leases_ms[primary];

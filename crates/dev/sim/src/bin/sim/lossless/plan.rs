@@ -1,19 +1,22 @@
 //! Generates the lossless settings and changes for a seed, from a random sequence of their own.
 
+use super::directives::{Lines, declaration};
 use super::{Directives, Persistence};
 use machine::Span;
 use node::config::Aof;
 use sim::SimRng;
 use std::fmt;
-use std::net::SocketAddr;
 
 /// The deployment to which a [`Spec`] has to fit.
 pub(crate) struct Layout {
-    /// The address of every process that can be a witness, beginning with the servers.
-    pub(crate) addresses: Vec<SocketAddr>,
-    /// The initial shard of each server.
-    pub(crate) shards: Vec<usize>,
+    pub(crate) servers: usize,
+    pub(crate) shards: usize,
+    /// Of each shard.
+    pub(crate) replicas: usize,
+    pub(crate) aof: Aof,
     pub(crate) persistence: Persistence,
+    /// The operator moves slots by hand, which the manager would undo.
+    pub(crate) is_resharded: bool,
     /// Faults come one at a time, so no run may need the operator.
     pub(crate) single: bool,
     /// How many faults there are.
@@ -23,23 +26,22 @@ pub(crate) struct Layout {
 /// The lossless settings of a run.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Spec {
-    /// The initial `lossless-witnesses` of each server.
-    pub(crate) witnesses: Vec<String>,
+    /// The `deployment-*` directives, which the operator gives to the running servers.
+    pub(super) declaration: Lines,
+    /// The operator sets `deployment-paused yes` once the manager has adopted the servers.
+    pub(super) pauses_manager: bool,
     pub(crate) min_replicas: usize,
-    /// The servers start with `lossless yes`; otherwise the operator enables it under load.
-    pub(crate) from_start: bool,
-    /// The control experiment: the servers keep `lossless no`, and the history is still checked.
+    /// The control experiment: the servers stay asynchronous, and the history is still checked.
     pub(crate) is_control: bool,
     /// Writers run on the clients' hosts rather than on the servers'.
     pub(super) remote_writers: bool,
-    /// A server that loses its data files also loses `lossless-PORT.conf`.
+    /// A server of a replica set that loses its data files also loses `lossless-PORT.conf`.
     pub(super) loses_state_file: bool,
+    pub(crate) aof: Aof,
     pub(super) persistence: Persistence,
     pub(super) single: bool,
     /// `cluster-replica-no-failover yes`: only the operator may promote a replica.
     pub(crate) manual_failover_only: bool,
-    /// No Sentinel or cluster assigns the roles.
-    pub(crate) is_plain: bool,
     /// For each fault, the change that precedes it and by how long.
     pub(crate) changes: Vec<Option<(Change, Span)>>,
     /// The `lossless-lease` of each server; 0 for the default.
@@ -49,13 +51,13 @@ pub(crate) struct Spec {
 /// An operation or fault that only lossless runs have.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Change {
+    /// The servers are declared as a deployment, whose manager adopts them.
     Enable,
+    /// The servers leave their deployment.
     Disable,
-    /// A new value of `lossless-witnesses` for all shards.
-    Witnesses(String),
-    /// These processes are killed, and restart at once without `witness-PORT.conf`.
-    LoseWitnessFiles(Vec<usize>),
-    /// The hosts of all servers and witnesses lose power.
+    /// A witness is killed, and restarts at once without `witness-PORT.conf`. The number selects it.
+    LoseWitnessFile(usize),
+    /// The hosts of all servers and Sentinels lose power.
     PowerFailure,
 }
 
@@ -76,27 +78,17 @@ impl Spec {
     }
 
     pub(crate) fn new(rng: &mut SimRng, layout: &Layout) -> Self {
-        let (count, inside) = (witness_count(rng, layout), rng.one_in(2));
-        let shards = 0..=layout.shards.iter().copied().max().unwrap_or(0);
-        let members = |shard| layout.shards.iter().filter(|other| **other == shard).count();
-        let has_replicas = shards.clone().all(|shard| members(shard) > 1);
-        let sets: Vec<Vec<usize>> = shards
-            .map(|shard| {
-                let mut all = shuffled(rng, layout.addresses.len());
-                all.sort_by_key(|process| (layout.shards.get(*process) == Some(&shard)) != inside);
-                all[..count].to_vec()
-            })
-            .collect();
         Spec {
-            witnesses: layout.shards.iter().map(|shard| layout.list(&sets[*shard])).collect(),
-            min_replicas: usize::from(rng.one_in(3) && has_replicas),
-            from_start: rng.one_in(2),
+            declaration: declaration(0..layout.servers, layout.shards, layout.replicas),
+            pauses_manager: layout.is_resharded,
+            min_replicas: usize::from(rng.one_in(3)),
             remote_writers: rng.one_in(2),
             loses_state_file: rng.one_in(2),
+            aof: layout.aof.clone(),
             persistence: layout.persistence,
             single: layout.single,
-            changes: changes(rng, layout, sets[0].clone()),
-            leases_ms: leases_ms(rng, layout.shards.len()),
+            changes: changes(rng, layout),
+            leases_ms: leases_ms(rng, layout.servers),
             ..Spec::default()
         }
     }
@@ -108,31 +100,20 @@ impl Spec {
         is_calm: bool,
     ) -> Option<&(Change, Span)> {
         let change = spec.as_ref()?.changes[fault].as_ref();
-        change.filter(|(change, _)| is_calm || *change != Change::PowerFailure)
+        change.filter(|(change, _)| {
+            is_calm || !matches!(change, Change::PowerFailure | Change::Disable)
+        })
     }
 
     /// The directives with which a server first starts.
     pub(crate) fn directives(&self, server: usize) -> Directives {
-        let on = self.from_start && !self.is_control;
-        let witnesses = if on { self.witnesses[server].clone() } else { String::new() };
-        Directives {
-            on,
-            witnesses,
-            min_replicas: self.min_replicas,
-            lease_ms: self.leases_ms[server],
+        let mut directives = Directives::new(&self.aof);
+        directives.permanent.push(("min-replicas-to-write", self.min_replicas.to_string()));
+        if self.leases_ms[server] > 0 {
+            directives.permanent.push(("lossless-lease", self.leases_ms[server].to_string()));
         }
+        directives
     }
-}
-
-impl Layout {
-    fn list(&self, processes: &[usize]) -> String {
-        let addresses = processes.iter().map(|process| self.addresses[*process].to_string());
-        addresses.collect::<Vec<_>>().join(" ")
-    }
-}
-
-fn witness_count(rng: &mut SimRng, layout: &Layout) -> usize {
-    if rng.one_in(3) && layout.addresses.len() >= 5 { 5 } else { 3 }
 }
 
 /// In half of the seeds, the servers differ.
@@ -141,18 +122,8 @@ fn leases_ms(rng: &mut SimRng, servers: usize) -> Vec<u64> {
     (0..servers).map(|_| rng.pick(choices)).collect()
 }
 
-fn shuffled(rng: &mut SimRng, count: usize) -> Vec<usize> {
-    let mut numbers: Vec<usize> = (0..count).collect();
-    numbers.sort_by_cached_key(|_| rng.next_u64());
-    numbers
-}
-
-/// Half of the seeds have no changes. `witnesses` are those of the first shard.
-fn changes(
-    rng: &mut SimRng,
-    layout: &Layout,
-    mut witnesses: Vec<usize>,
-) -> Vec<Option<(Change, Span)>> {
+/// Half of the seeds have no changes.
+fn changes(rng: &mut SimRng, layout: &Layout) -> Vec<Option<(Change, Span)>> {
     let (has_changes, mut is_on) = (rng.one_in(2), true);
     let mut next = |rng: &mut SimRng| match rng.between(0, 20) {
         _ if !has_changes => None,
@@ -160,18 +131,11 @@ fn changes(
             is_on = true;
             Some(Change::Enable)
         }
-        0..=5 => {
-            witnesses = shuffled(rng, layout.addresses.len());
-            witnesses.truncate(witness_count(rng, layout));
-            Some(Change::Witnesses(layout.list(&witnesses)))
-        }
+        // A paused manager replaces no witness, and adopts no server.
+        0..=11 if layout.is_resharded => None,
+        0..=6 => Some(Change::LoseWitnessFile(rng.below(layout.servers))),
         _ if layout.single => None,
-        6..=9 => {
-            let count = if rng.one_in(4) { witnesses.len() / 2 + 1 } else { 1 };
-            let chosen = shuffled(rng, witnesses.len()).into_iter().take(count);
-            Some(Change::LoseWitnessFiles(chosen.map(|at| witnesses[at]).collect()))
-        }
-        10 | 11 => {
+        7..=11 => {
             is_on = false;
             Some(Change::Disable)
         }
@@ -191,11 +155,10 @@ impl fmt::Display for Spec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "lossless {}, persistence {:?}, min-replicas-to-write {}, witnesses of server 0: {}",
-            if self.from_start { "from the start" } else { "enabled under load" },
+            "a deployment{}, persistence {:?}, min-replicas-to-write {}",
+            if self.pauses_manager { " with a paused manager" } else { "" },
             self.persistence,
             self.min_replicas,
-            self.witnesses[0]
         )?;
         for (fault, change) in self.changes.iter().enumerate() {
             if let Some((change, lead)) = change {

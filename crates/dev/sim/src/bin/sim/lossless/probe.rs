@@ -2,7 +2,7 @@
 
 use crate::client::{Client, Connection};
 use crate::server::{PORT, server_at};
-use crate::setup::info_field;
+use crate::setup::{info_field, split_arguments};
 use machine::{Instant, Span};
 use sim::local_client::show;
 use std::cell::RefCell;
@@ -13,34 +13,10 @@ use wire::value::Value;
 
 const POLL_INTERVAL: Span = Span::millis(150);
 
-/// The lossless directives of a server.
-#[derive(Clone, Default, Debug)]
-pub(crate) struct Directives {
-    pub(crate) on: bool,
-    pub(crate) witnesses: String,
-    pub(crate) min_replicas: usize,
-    /// `lossless-lease`; 0 for the default.
-    pub(crate) lease_ms: u64,
-}
-
-impl Directives {
-    /// The names and values, without those that have their defaults.
-    pub(crate) fn lines(&self) -> impl Iterator<Item = (&'static str, String)> {
-        let lines = [
-            ("lossless-witnesses", self.witnesses.clone(), !self.witnesses.is_empty()),
-            ("lossless", String::from("yes"), self.on),
-            ("lossless-lease", self.lease_ms.to_string(), self.lease_ms > 0),
-            ("min-replicas-to-write", self.min_replicas.to_string(), self.min_replicas > 0),
-        ];
-        lines.into_iter().filter_map(|(name, value, is_set)| is_set.then_some((name, value)))
-    }
-}
-
-/// A server's replies to INFO replication and CONFIG GET.
+/// A server's reply to INFO.
 #[derive(Clone)]
 pub(super) struct Report {
     pub(super) requested: u64,
-    pub(super) directives: Directives,
     info: Rc<str>,
 }
 
@@ -51,6 +27,23 @@ impl Report {
 
     pub(super) fn is_set(&self, name: &str) -> bool {
         self.field(name) == Some("1")
+    }
+
+    pub(super) fn is_declared(&self) -> bool {
+        self.field("deployment_name").is_some()
+    }
+
+    pub(super) fn is_member(&self) -> bool {
+        self.field("deployment_id").is_some()
+    }
+
+    /// The servers that are the witnesses of this server's shard.
+    pub(super) fn witnesses(&self) -> Vec<usize> {
+        let witness = |index| {
+            let fields = self.field(&format!("lossless_witness{index}"))?;
+            server_at(fields.strip_prefix("ip=")?.split(',').next()?)
+        };
+        (0..).map_while(witness).collect()
     }
 
     pub(super) fn shard(&self) -> Option<&str> {
@@ -72,7 +65,7 @@ impl Report {
 pub(super) struct ProbeState {
     /// The last report; none from the moment that a command is queued until it has been answered.
     pub(super) report: Option<Report>,
-    pub(super) command: Option<Vec<String>>,
+    pub(super) command: Option<String>,
     /// The reply to the last command, until the operator takes it.
     pub(super) reply: Option<String>,
     /// How often faults have destroyed the server's data.
@@ -85,8 +78,6 @@ pub(super) struct ProbeState {
 #[derive(Clone, Default)]
 pub(super) struct Probe {
     state: Rc<RefCell<ProbeState>>,
-    /// The server's configuration file, which is updated as CONFIG REWRITE would.
-    saved: Rc<RefCell<Directives>>,
     /// The losses before the process at the other end of the connection started.
     losses: u64,
     requested: u64,
@@ -94,35 +85,26 @@ pub(super) struct Probe {
 }
 
 impl Probe {
-    pub(super) fn new(state: Rc<RefCell<ProbeState>>, saved: Rc<RefCell<Directives>>) -> Self {
-        Probe { state, saved, ..Self::default() }
+    pub(super) fn new(state: Rc<RefCell<ProbeState>>) -> Self {
+        Probe { state, ..Self::default() }
     }
 
     fn poll(&mut self, conn: &mut Connection<'_>) {
         if let Some(command) = self.state.borrow_mut().command.take() {
-            conn.send_arguments(&command);
+            conn.send_arguments(&split_arguments(&command));
         }
-        conn.send("INFO replication");
-        conn.send("CONFIG GET lossless lossless-witnesses");
+        conn.send("INFO replication deployment");
         self.requested = conn.now;
     }
 
     fn on_replies(&mut self) {
         let replies = std::mem::take(&mut self.replies);
         let mut state = self.state.borrow_mut();
-        if let [reply, _, _] = &replies[..] {
+        if let [reply, _] = &replies[..] {
             state.reply = Some(show(reply));
         }
-        let [.., info @ Value::Bulk(_), Value::Array(settings)] = &replies[..] else { return };
-        let mut saved = self.saved.borrow_mut();
-        for pair in settings.chunks(2) {
-            match show(&pair[0]).as_str() {
-                "lossless" => saved.on = show(&pair[1]) == "yes",
-                _ => saved.witnesses = show(&pair[1]),
-            }
-        }
-        let (requested, directives) = (self.requested, saved.clone());
-        let report = Report { requested, directives, info: show(info).into() };
+        let [.., info @ Value::Bulk(_)] = &replies[..] else { return };
+        let report = Report { requested: self.requested, info: show(info).into() };
         if let Some(copy) = report.field("lossless_copy") {
             state.copies.entry(copy.into()).or_insert(self.losses);
         }

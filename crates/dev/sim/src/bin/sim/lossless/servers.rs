@@ -1,7 +1,7 @@
 //! What the operator knows about the servers: their reports, and the faults that hit their data.
 
-use super::probe::{Directives, Probe, ProbeState, Report};
-use super::{Persistence, Spec};
+use super::probe::{Probe, ProbeState, Report};
+use super::{Directives, Persistence, Spec};
 use crate::client;
 use crate::counter_client::{TAGS, slot_of};
 use crate::invariants::Tags;
@@ -10,18 +10,16 @@ use machine::{Address, Span};
 use sim::{HostId, World};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::rc::Rc;
 use wire::slot::SLOTS;
 
 /// The age at which a report no longer counts.
 const MAX_AGE: Span = Span::millis(400);
 
-/// A server or another process that can be a witness.
+/// A server.
 pub(crate) struct Process {
     pub(crate) host: HostId,
     pub(crate) machine: Address,
-    pub(crate) address: SocketAddr,
     /// Set for a server that owns only some of the keys.
     pub(crate) view: Option<Rc<RefCell<NodeView>>>,
     /// The directives with which it starts.
@@ -61,9 +59,9 @@ impl Servers {
         processes: Vec<Process>,
     ) -> (Self, Vec<(HostId, Address)>) {
         let (mut probes, mut machines) = (Vec::new(), Vec::new());
-        for process in processes.iter().take(spec.witnesses.len()) {
+        for process in &processes {
             let state: Rc<RefCell<ProbeState>> = Rc::default();
-            let probe = Probe::new(Rc::clone(&state), Rc::clone(&process.directives));
+            let probe = Probe::new(Rc::clone(&state));
             let machine = client::start(world, process.host, probe);
             probes.push((machine, state));
             machines.push((process.host, machine));
@@ -120,11 +118,11 @@ impl Servers {
     }
 
     /// Sends a command. The server has no report until it has replied.
-    pub(super) fn send(&self, world: &mut World, server: usize, arguments: &[&str]) {
-        world.note(&format!("operator at {server}: {}", arguments.join(" ")));
+    pub(super) fn send(&self, world: &mut World, server: usize, command: &str) {
+        world.note(&format!("operator at {server}: {command}"));
         let (machine, state) = &self.probes[server];
         let mut state = state.borrow_mut();
-        state.command = Some(arguments.iter().copied().map(String::from).collect());
+        state.command = Some(command.into());
         (state.report, state.reply) = (None, None);
         world.wake(*machine);
     }

@@ -61,9 +61,11 @@ impl Plan {
         Plan { seed, shape, outages }
     }
 
-    /// Adds lossless mode, with enough standalone servers to be each other's witnesses.
+    /// Makes the servers a deployment of three shards.
     pub(crate) fn with_lossless(mut self) -> Self {
         self.shape.primaries = 3;
+        self.shape.settings.standalone = false;
+        self.shape.fit_to_deployment();
         // The lossless clients provide the load.
         (self.shape.clients, self.shape.think_time) = (2, Span::millis(20));
         let layout = self.shape.layout(false, self.outages.len());

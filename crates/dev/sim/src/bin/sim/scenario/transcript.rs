@@ -10,14 +10,13 @@ use std::fmt::Write;
 pub(super) fn timeline(d: &Deployment) -> String {
     let names = (0..d.servers.len()).map(|number| (d.name(number), number.to_string())).collect();
     let entries = d.world.transcript().iter().filter(|entry| entry.time >= d.formed);
-    let lines =
-        entries.filter_map(|entry| line(entry, d.formed)).map(|line| name_nodes(&line, &names));
+    let lines = entries.filter_map(|entry| line(entry, d)).map(|line| name_nodes(&line, &names));
     lines.map(|line| line + "\n").collect()
 }
 
 /// A line for a reader, if the entry is worth one.
-fn line(entry: &Entry, formed: u64) -> Option<String> {
-    let millis = (entry.time - formed) / 1_000_000;
+fn line(entry: &Entry, d: &Deployment) -> Option<String> {
+    let millis = (entry.time - d.formed) / 1_000_000;
     let (secs, millis) = (millis / 1000, millis % 1000);
     if entry.host.is_empty() {
         let text = match entry.text.strip_prefix("| ") {
@@ -28,11 +27,8 @@ fn line(entry: &Entry, formed: u64) -> Option<String> {
     }
     let (machine, text) = entry.text.strip_prefix("machine ")?.split_once(' ')?;
     let (level, text) = text.split_once(": ")?;
-    let part = match machine.parse::<u32>().ok()? % 4 {
-        0 => "data",
-        _ => "bus ",
-    };
-    let server = entry.host.strip_prefix('s')?;
+    let server: usize = entry.host.strip_prefix('s')?.parse().ok()?;
+    let part = if machine.parse() == Ok(d.servers[server].node.0) { "data" } else { "bus " };
     matches!(level, "Notice" | "Warning")
         .then(|| format!("{secs:4}.{millis:03}   {server} {part} {text}"))
 }

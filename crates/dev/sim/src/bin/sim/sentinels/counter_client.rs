@@ -1,6 +1,5 @@
 //! A Sentinel-aware client. Like client libraries, it asks a Sentinel for the primary and verifies
 //! it with ROLE. It increments its counter there until an error, then asks the next Sentinel.
-//! Without Sentinels it tries the servers in turn.
 
 use super::deployment::Deployment;
 use super::programs::{GROUP, server_at};
@@ -33,8 +32,7 @@ pub(super) struct CounterClient {
     journal: Rc<RefCell<Journal>>,
     rest: Span,
     sentinels: Vec<SocketAddr>,
-    servers: usize,
-    /// How many Sentinels or servers it has tried.
+    /// How many Sentinels it has tried.
     tries: usize,
     step: Step,
     sent: u64,
@@ -43,8 +41,8 @@ pub(super) struct CounterClient {
 impl CounterClient {
     pub(super) fn new(number: usize, sentinels: &[SocketAddr], site: &Deployment) -> Self {
         let (journal, rest) = (Rc::clone(&site.journal), site.shape.think_time);
-        let (sentinels, servers) = (sentinels.to_vec(), site.shape.servers);
-        CounterClient { number, journal, rest, sentinels, servers, ..Self::default() }
+        let sentinels = sentinels.to_vec();
+        CounterClient { number, journal, rest, sentinels, ..Self::default() }
     }
 
     fn fail(&mut self, conn: &mut Connection<'_>) {
@@ -73,10 +71,6 @@ impl Client for CounterClient {
         } else if conn.is_down() {
             self.tries += 1;
             let next = self.number + self.tries;
-            if self.sentinels.is_empty() {
-                self.step = Step::Role;
-                return conn.connect(next % self.servers);
-            }
             self.step = Step::Where;
             conn.connect_to(self.sentinels[next % self.sentinels.len()]);
         } else if !conn.is_busy() && !self.journal.borrow().writes_paused {

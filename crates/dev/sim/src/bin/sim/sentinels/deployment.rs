@@ -8,10 +8,10 @@ use crate::counter_client::Journal;
 use crate::deployment::{Health, Outcome};
 use crate::lossless::{Directives, Lossless};
 use crate::server::{PORT, ip};
-use crate::setup::{Console, client_host, draw_links, info_field};
+use crate::setup::{Console, client_host, draw_links, info_field, split_arguments};
 use machine::{Address, Machine, Span};
 use node::LeaseKeeper;
-use sim::local_client::{request, show};
+use sim::local_client::{encode, request, show};
 use sim::{HostId, World};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -97,9 +97,6 @@ impl Deployment {
             site.add_sentinel(hosts[place]);
             sentinels.push(SocketAddr::new(ip(place), SENTINEL_PORT));
         }
-        if shape.is_plain() {
-            sentinels.clear();
-        }
         for number in 0..CLIENTS {
             let host = client_host(&mut site.world, number);
             let client = CounterClient::new(number, &sentinels, &site);
@@ -120,9 +117,8 @@ impl Deployment {
         let saved = Rc::clone(&directives);
         // It starts after the server and its local client.
         let keeper = self.shape.lossless.as_ref().map(|_| Address(self.world.next_address().0 + 2));
-        let make = move |text: &[u8], seed| {
-            programs::server(&programs::with_directives(text, &saved.borrow()), keeps, keeper, seed)
-        };
+        let make =
+            move |text: &[u8], seed| programs::server(text, &saved.borrow(), keeps, keeper, seed);
         self.add(host, PORT, (SERVER_FILE, text), make);
         if keeper.is_some() {
             let server = self.programs[number].process;
@@ -132,10 +128,6 @@ impl Deployment {
     }
 
     fn add_sentinel(&mut self, host: HostId) {
-        if self.shape.is_plain() {
-            let make = |text: &[u8], seed| programs::server(text, false, None, seed);
-            return self.add(host, SENTINEL_PORT, (SENTINEL_FILE, programs::witness_text()), make);
-        }
         let text = programs::sentinel_text(&self.shape);
         self.add(host, SENTINEL_PORT, (SENTINEL_FILE, text), programs::sentinel);
     }
@@ -217,7 +209,7 @@ impl Deployment {
 
     /// Sends a command without waiting for the reply.
     pub(super) fn send(&mut self, program: usize, words: &str) {
-        self.programs[program].console.send(&mut self.world, request(words));
+        self.programs[program].console.send(&mut self.world, encode(&split_arguments(words)));
     }
 
     /// Sends a command over loopback and waits for the reply.
@@ -292,6 +284,7 @@ impl Deployment {
         } else if let Some(text) = self.world.file(program.host, program.file) {
             *program.text.borrow_mut() = text.into();
         }
+        program.directives.borrow_mut().read_settings_file(&self.world, program.host);
         if let Some(lossless) = &mut self.lossless {
             lossless.before_restart(&mut self.world, number);
         }
@@ -348,7 +341,6 @@ impl Deployment {
 
     /// The Sentinels' numbers among the programs.
     pub(super) fn sentinels(&self) -> std::ops::Range<usize> {
-        let servers = self.shape.servers;
-        servers..if self.shape.is_plain() { servers } else { self.programs.len() }
+        self.shape.servers..self.programs.len()
     }
 }

@@ -1,7 +1,9 @@
 //! Failovers under Sentinels that do not wait for the default `down-after-milliseconds`.
 
 use super::deployment::Deployment;
-use super::fixtures::{self, BOUND, SETTLING, fail, lossless_shape, partition, start, three_hosts};
+use super::fixtures::{
+    BOUND, SETTLING, fail, lossless_shape, partition, shape_with_servers, start, three_hosts,
+};
 use super::plan::DeploymentSpec;
 use super::programs;
 use crate::deployment::Health;
@@ -28,7 +30,7 @@ fn repair(site: &mut Deployment, server: usize) {
 #[test]
 fn each_kind_of_silence_costs_one_lease() {
     for seed in 0..4 {
-        let (mut site, mut primary) = (three_hosts(seed, false), 0);
+        let (mut site, mut primary) = (three_hosts(seed), 0);
         for fault in [lose_power, Deployment::pause, partition] {
             let successor = fail(&mut site, primary, fault);
             repair(&mut site, primary);
@@ -44,19 +46,11 @@ fn each_kind_of_silence_costs_one_lease() {
 #[test]
 fn the_replica_with_the_best_priority_takes_over() {
     for (server, priority, expected) in [(1, 10, 1), (2, 10, 2), (1, 0, 2), (2, 0, 1)] {
-        let mut site = three_hosts(1, false);
+        let mut site = three_hosts(1);
         site.request(server, &format!("CONFIG SET replica-priority {priority}")).unwrap();
         site.run(Span::secs(2)).unwrap();
         assert_eq!(fail(&mut site, 0, lose_power), expected);
     }
-}
-
-#[test]
-fn without_sentinels_no_replica_takes_over() {
-    let mut site = three_hosts(1, true);
-    lose_power(&mut site, 0);
-    site.run(SETTLING).unwrap();
-    assert_eq!([1, 2].map(|program| site.programs[program].field("role")), [Some("slave"); 2]);
 }
 
 /// Sends SIGTERM to these programs, the primary with `shutdown-on-sigterm failover`. Returns the
@@ -76,9 +70,16 @@ fn terminate(site: &mut Deployment, programs: &[usize]) -> Span {
 
 fn in_both_modes(test: fn(Deployment)) {
     for seed in 0..4 {
-        let mut shape = lossless_shape(seed, false);
+        let mut shape = lossless_shape(seed);
         shape.lossless.take_if(|_| seed % 2 == 1);
         test(start(seed, &shape));
+    }
+}
+
+/// For what only applies outside a deployment, whose members ignore `replicaof`.
+fn without_deployment(test: fn(Deployment)) {
+    for seed in [1, 3] {
+        test(start(seed, &DeploymentSpec { lossless: None, ..lossless_shape(seed) }));
     }
 }
 
@@ -94,13 +95,14 @@ fn a_primary_that_stops_with_its_sentinel_is_replaced_first() {
         let successor = server_at(&show(&address[0])).filter(|server| *server != 0).unwrap();
         assert_eq!(other, named);
         let saved = site.world.file(site.programs[0].host, programs::SERVER_FILE).unwrap();
-        assert!(String::from_utf8_lossy(saved).contains(&format!("replicaof {}", ip(successor))));
+        let replicaof = format!("replicaof {}", ip(successor));
+        assert!(site.is_lossless() || String::from_utf8_lossy(saved).contains(&replicaof));
     });
 }
 
 #[test]
 fn a_stopping_primary_is_not_given_a_chained_replica() {
-    in_both_modes(|mut site| {
+    without_deployment(|mut site| {
         site.request(1, "CONFIG SET replica-priority 10").unwrap();
         site.request(1, &format!("REPLICAOF {} {PORT}", ip(2))).unwrap();
         site.run(Span::secs(2)).unwrap();
@@ -119,7 +121,9 @@ fn a_stopping_primary_is_not_given_a_silent_replica() {
         site.run(Span::secs(2)).unwrap();
         assert!(terminate(&mut site, &[0]) < Span::secs(1));
         site.run(Span::secs(1)).unwrap();
-        assert_eq!(site.programs[3].reported_primary(), Some(2));
+        assert_eq!(site.programs[2].field("role"), Some("master"));
+        // In a deployment, the successor is the only witness left, and so cannot serve.
+        assert!(site.is_lossless() || site.programs[3].reported_primary() == Some(2));
     });
 }
 
@@ -147,7 +151,7 @@ fn hand_over(site: &mut Deployment) {
 
 #[test]
 fn a_successor_accepts_writes_while_its_required_replica_reconnects() {
-    let mut shape = lossless_shape(1, false);
+    let mut shape = lossless_shape(1);
     shape.lossless.as_mut().unwrap().min_replicas = 1;
     let mut site = start(1, &shape);
     hand_over(&mut site);
@@ -166,10 +170,11 @@ fn a_successor_accepts_writes_while_its_required_replica_reconnects() {
 fn a_stalled_disk_is_reported_on_a_primary_and_keeps_a_replica_from_taking_over() {
     for fault in [lose_power, Deployment::kill] {
         let aof = Aof { on: true, fsync: "everysec".into(), ..Aof::default() };
-        let mut shape = DeploymentSpec { aof, colocated: false, ..lossless_shape(1, false) };
-        fixtures::use_sentinels_as_witnesses(&mut shape);
+        let mut shape = DeploymentSpec { aof, colocated: false, ..shape_with_servers(1, 5) };
+        shape.lossless.as_mut().unwrap().aof = shape.aof.clone();
         let mut site = start(1, &shape);
         site.request(1, "CONFIG SET replica-priority 10").unwrap();
+        site.request(2, "CONFIG SET replica-priority 20").unwrap();
         for server in [1, 0] {
             site.world.slow_disk(site.programs[server].host, 100_000_000);
             site.run(Span::secs(3)).unwrap();
@@ -184,7 +189,7 @@ fn a_stalled_disk_is_reported_on_a_primary_and_keeps_a_replica_from_taking_over(
 
 #[test]
 fn a_successor_that_stops_at_once_has_saved_its_role() {
-    in_both_modes(|mut site| {
+    without_deployment(|mut site| {
         hand_over(&mut site);
         let new = site.programs[1].process;
         site.world.signal(new, Signal::Terminate);

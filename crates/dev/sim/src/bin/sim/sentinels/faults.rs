@@ -21,8 +21,6 @@ pub(super) struct Faults {
     pub(super) reach: Partitions,
     /// A server has died while others may not have had its data, or its recovery was disturbed.
     pub(super) orphaned: bool,
-    /// A server has died with neither Sentinels nor lossless mode, and the group has not settled.
-    is_recovering: bool,
     /// How many faults there have been.
     pub(super) begun: usize,
     all: Vec<ActiveFault>,
@@ -110,7 +108,7 @@ impl Faults {
             FaultKind::HalfOpen { inward } => cuts = one_way(host, inward, &hosts),
             FaultKind::Slow => change_latency(&mut site.world, host, &hosts, |time| time * SLOWER),
             FaultKind::Reset => separate(&mut site.world, &[host], &hosts, World::reset),
-            FaultKind::Failover => request_failover(site, program),
+            FaultKind::Failover => site.send(program, &format!("SENTINEL FAILOVER {GROUP}")),
             FaultKind::Flush { .. } => flush(site, program),
             FaultKind::Restore => site.world.note("no restore: another fault is active"),
         }
@@ -127,9 +125,6 @@ impl Faults {
         use FaultKind::{Kill, Power, Restart, RestartOnFullDisk};
         let dies = matches!(kind, Kill { .. } | Restart | RestartOnFullDisk | Power);
         self.orphaned |= dies && !is_whole && site.on(host).iter().any(|n| *n < site.shape.servers);
-        self.is_recovering &= !is_whole;
-        self.orphaned |= self.is_recovering;
-        self.is_recovering |= dies && site.shape.is_plain() && !site.is_lossless();
     }
 
     /// Cuts what is to be cut now, and nothing else.
@@ -162,25 +157,6 @@ impl Faults {
             }
             FaultKind::Partition { .. } | FaultKind::HalfOpen { .. } | FaultKind::Reset => {}
             FaultKind::Failover | FaultKind::Flush { .. } | FaultKind::Restore => {}
-        }
-    }
-}
-
-fn request_failover(site: &mut Deployment, program: usize) {
-    if !site.shape.is_plain() {
-        return site.send(program, &format!("SENTINEL FAILOVER {GROUP}"));
-    }
-    site.if_lossless(|lossless, _| lossless.on_manual_failover());
-    if site.programs[program].field("role") == Some("master") {
-        site.send(program, "FAILOVER TIMEOUT 3000");
-    } else if site.programs[program].field("lossless_shard").is_some() {
-        // The witnesses decide. Only a Sentinel's command replaces a primary that is serving.
-        let lines: &[&str] = match program % 2 {
-            0 => &["REPLICAOF NO ONE"],
-            _ => &["CLIENT SETNAME sentinel-0-cmd", "MULTI", "REPLICAOF NO ONE", "EXEC"],
-        };
-        for line in lines {
-            site.send(program, line);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::deployment::Deployment;
 use super::plan::{DeploymentSpec, Plan};
-use super::programs;
+use crate::lossless::Change;
 use crate::partitions::separate;
 use crate::server::{PORT, ip};
 use machine::Span;
@@ -13,14 +13,20 @@ pub(super) const BOUND: Span = Span::millis(1100);
 /// Enough to discover each other, or to rejoin the in-sync set.
 pub(super) const SETTLING: Span = Span::secs(15);
 
-/// Three hosts, each with a server and a witness, which is a Sentinel unless `is_plain`.
-pub(super) fn three_hosts(seed: u64, is_plain: bool) -> Deployment {
-    start(seed, &lossless_shape(seed, is_plain))
+/// Three hosts, each with a server of a deployment and a Sentinel.
+pub(super) fn three_hosts(seed: u64) -> Deployment {
+    start(seed, &lossless_shape(seed))
 }
 
-pub(super) fn lossless_shape(seed: u64, is_plain: bool) -> DeploymentSpec {
+pub(super) fn lossless_shape(seed: u64) -> DeploymentSpec {
+    shape_with_servers(seed, 3)
+}
+
+/// All servers are witnesses, so five of them survive a fault on two.
+pub(super) fn shape_with_servers(seed: u64, servers: usize) -> DeploymentSpec {
+    let mut plan = Plan::new(seed);
+    plan.shape.servers = servers;
     let mut shape = DeploymentSpec {
-        servers: 3,
         sentinels: 3,
         quorum: 2,
         colocated: true,
@@ -28,21 +34,17 @@ pub(super) fn lossless_shape(seed: u64, is_plain: bool) -> DeploymentSpec {
         down_after: Span::secs(30),
         failover_timeout: Span::secs(180),
         latency: Span::micros(500),
-        ..Plan::new(seed).with_lossless(is_plain).shape
+        ..plan.with_lossless().shape
     };
-    use_sentinels_as_witnesses(&mut shape);
     let spec = shape.lossless.as_mut().unwrap();
-    (spec.from_start, spec.min_replicas, spec.leases_ms) = (true, 0, vec![0; 3]);
+    spec.min_replicas = 0;
+    spec.leases_ms = vec![0; servers];
     shape
-}
-
-pub(super) fn use_sentinels_as_witnesses(shape: &mut DeploymentSpec) {
-    let witnesses = [3, 4, 5].map(|witness| programs::address(shape, witness).to_string());
-    shape.lossless.as_mut().unwrap().witnesses = vec![witnesses.join(" "); 3];
 }
 
 pub(super) fn start(seed: u64, shape: &DeploymentSpec) -> Deployment {
     let mut site = Deployment::new(seed, shape);
+    site.change_lossless(&Change::Enable).unwrap();
     site.run(Span(SETTLING.0 + seed * 17_000_000)).unwrap();
     site
 }

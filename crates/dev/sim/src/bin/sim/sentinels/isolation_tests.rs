@@ -14,7 +14,7 @@ const SILENCE: Span = Span::millis(2200);
 /// Three hosts with the servers 0 to 2 and the Sentinels 3 to 5.
 fn three_hosts(seed: u64) -> Deployment {
     let down_after = Span::secs(5);
-    start(seed, &DeploymentSpec { lossless: None, down_after, ..lossless_shape(seed, false) })
+    start(seed, &DeploymentSpec { lossless: None, down_after, ..lossless_shape(seed) })
 }
 
 fn write(site: &mut Deployment) -> String {

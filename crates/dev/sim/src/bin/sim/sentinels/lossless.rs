@@ -1,46 +1,32 @@
-//! Lossless mode with Sentinels, and in plain replication with witness servers.
+//! A replica set that Sentinels also monitor.
 
 use super::deployment::Deployment;
-use super::plan::{FaultKind, Plan, Target};
-use super::programs;
+use super::plan::Plan;
 use crate::deployment::{Health, Outcome};
-use crate::lossless::{Change, Layout, Lossless, Persistence, Process, Spec, witness_file};
+use crate::lossless::{Change, LEAVING, Layout, Lossless, Persistence, Process, Spec};
 use machine::Span;
+use sim::local_client::show;
 use std::rc::Rc;
 
 /// How long the power stays off.
 const POWER_FAILURE: Span = Span::millis(300);
 
 impl Plan {
-    /// Adds lossless mode, an AOF in half of the seeds, and leaves two servers in half of them.
-    pub(crate) fn with_lossless(mut self, is_plain: bool) -> Self {
+    /// Makes the servers a deployment, with an AOF in half of the seeds.
+    pub(crate) fn with_lossless(mut self) -> Self {
         let (rng, shape) = (&mut Spec::rng(self.seed), &mut self.shape);
-        shape.servers = rng.between(2, 4) as usize;
         shape.aof = Spec::aof(rng);
-        if is_plain {
-            // Without Sentinels, the timeout only determines the time limits.
-            (shape.files, shape.failover_timeout) = (true, Span::secs(3));
-        }
-        let processes = 0..shape.servers + shape.sentinels;
         let layout = Layout {
-            addresses: processes.map(|process| programs::address(shape, process)).collect(),
-            shards: vec![0; shape.servers],
+            servers: shape.servers,
+            shards: 1,
+            replicas: shape.servers - 1,
+            aof: shape.aof.clone(),
             persistence: Persistence::of(shape.save, &shape.aof),
+            is_resharded: false,
             single: self.single,
             faults: self.faults.len(),
         };
-        let mut spec = Spec::new(rng, &layout);
-        spec.is_plain = is_plain;
-        shape.lossless = Some(spec);
-        for fault in &mut self.faults {
-            fault.target = match fault.target {
-                Target::Server(number) => Target::Server(number % shape.servers),
-                Target::Sentinel(number) if is_plain && fault.kind == FaultKind::Failover => {
-                    Target::Server(number % shape.servers)
-                }
-                target => target,
-            };
-        }
+        shape.lossless = Some(Spec::new(rng, &layout));
         self
     }
 }
@@ -49,10 +35,9 @@ impl Deployment {
     /// Starts the clients and the operator, if this is a lossless run.
     pub(super) fn start_lossless(&mut self) {
         let Some(spec) = &self.shape.lossless else { return };
-        let processes = self.programs.iter().enumerate().map(|(number, program)| Process {
+        let processes = self.programs[..self.shape.servers].iter().map(|program| Process {
             host: program.host,
             machine: program.process,
-            address: programs::address(&self.shape, number),
             view: None,
             directives: Rc::clone(&program.directives),
         });
@@ -69,14 +54,16 @@ impl Deployment {
         let Some(lossless) = &mut self.lossless else { return Ok(()) };
         self.world.note(&format!("lossless change: {change:?}"));
         match change {
-            Change::LoseWitnessFiles(witnesses) => {
-                for &witness in witnesses {
-                    if self.programs[witness].health == Health::Running {
-                        let port = programs::address(&self.shape, witness).port();
-                        self.kill(witness);
-                        self.world.remove_file(self.programs[witness].host, &witness_file(port));
-                        self.restart(witness);
+            Change::Enable => lossless.enable(&mut self.world)?,
+            Change::Disable => self.disable_lossless()?,
+            Change::LoseWitnessFile(choice) => {
+                let is_running = |server: &usize| self.programs[*server].health == Health::Running;
+                if let Some(witness) = lossless.dispensable_witness(*choice).filter(is_running) {
+                    self.kill(witness);
+                    if let Some(lossless) = &mut self.lossless {
+                        lossless.lose_witness_file(&mut self.world, witness);
                     }
+                    self.restart(witness);
                 }
             }
             Change::PowerFailure => {
@@ -90,9 +77,32 @@ impl Deployment {
                     self.power_on(*host);
                 }
             }
-            _ => lossless.configure(&mut self.world, change)?,
         }
         Ok(())
+    }
+
+    /// Takes all servers out of the deployment, once that has recovered from earlier faults.
+    fn disable_lossless(&mut self) -> Outcome<()> {
+        self.await_steady()?;
+        let Some(lossless) = &mut self.lossless else { return Ok(()) };
+        let mut commands = lossless.disable(self.world.time());
+        if self.shape.files {
+            // Outside a deployment, a replica needs `replicaof` in its file.
+            commands.extend((0..self.shape.servers).map(|server| (server, "CONFIG REWRITE")));
+        }
+        for (server, command) in commands {
+            let reply = show(&self.request(server, command)?);
+            if reply != "OK" {
+                return Err(format!("{command} at {server}: {reply}"));
+            }
+        }
+        self.await_steady()
+    }
+
+    fn await_steady(&mut self) -> Outcome<()> {
+        self.if_lossless(Lossless::disturb);
+        self.until(LEAVING, |site| site.lossless.iter().all(|run| run.check_steady().is_ok()))?;
+        Ok(self.lossless.iter().try_for_each(Lossless::check_steady)?)
     }
 
     /// Calls `f` with the time, if this is a lossless run.

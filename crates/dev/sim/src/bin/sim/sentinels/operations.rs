@@ -35,12 +35,8 @@ pub(super) fn prepare(site: &mut Deployment) -> Outcome<usize> {
 }
 
 /// Runs FLUSHALL. With `away`, that replica is disconnected meanwhile for longer than the backlog
-/// lasts, so it has to accept an empty snapshot. Returns the primary that has run it.
-pub(super) fn flush(
-    site: &mut Deployment,
-    mut primary: usize,
-    away: Option<usize>,
-) -> Outcome<usize> {
+/// lasts, so it has to accept an empty snapshot.
+pub(super) fn flush(site: &mut Deployment, primary: usize, away: Option<usize>) -> Outcome<()> {
     let hosts = away.map(|replica| (site.programs[primary].host, site.programs[replica].host));
     if let Some((a, b)) = hosts {
         site.world.reset(a, b);
@@ -49,26 +45,15 @@ pub(super) fn flush(
         (0..3).for_each(|_| site.send(primary, &filler));
     }
     site.if_lossless(|lossless, now| lossless.begin_replacing(Tags::MAX, now));
-    let mut reply = site.request(primary, "FLUSHALL").map(|reply| show(&reply));
+    let reply = site.request(primary, "FLUSHALL");
     if let Some((a, b)) = hosts {
         site.world.heal(a, b);
         site.run(DRAINING)?;
-        // The replica's host may also have had a majority of the witnesses. The primary has then
-        // rejected the command, or has been replaced and has closed the connection.
-        let is_primary = |server: &usize| site.programs[*server].field("role") == Some("master");
-        let successor = (0..site.shape.servers).find(is_primary).filter(|_| !is_primary(&primary));
-        let successor = successor.filter(|_| site.is_lossless());
-        primary = successor.unwrap_or(primary);
         wait_for_replicas(site, primary)?;
-        if successor.is_some()
-            || reply.as_ref().is_ok_and(|text| text.starts_with("-MASTERDOWN Lossless"))
-        {
-            reply = site.request(primary, "FLUSHALL").map(|reply| show(&reply));
-        }
     }
     reply?;
     site.if_lossless(Lossless::end_replacing);
-    write_marker_on(site, primary).map(|()| primary)
+    write_marker_on(site, primary)
 }
 
 /// Stops the Sentinels, replaces the primary's files, and starts the Sentinels when the replicas
@@ -78,10 +63,6 @@ pub(super) fn restore(site: &mut Deployment, primary: usize, backup: &[u8]) -> O
         return restore_lossless(site, primary, backup);
     }
     site.sentinels().for_each(|sentinel| site.kill(sentinel));
-    if site.shape.is_plain() {
-        // No Sentinel has done it, and the server must not restart as a replica.
-        site.request(primary, "CONFIG REWRITE")?;
-    }
     replace_data(site, primary, backup)?;
     site.run(DRAINING)?;
     wait_for_replicas(site, primary)?;
@@ -89,7 +70,7 @@ pub(super) fn restore(site: &mut Deployment, primary: usize, backup: &[u8]) -> O
     Ok(())
 }
 
-/// The Sentinels may be witnesses, so they keep running, and the replicas must not be promoted.
+/// The witnesses elect the primary, so the Sentinels keep running. No replica must be promoted.
 fn restore_lossless(site: &mut Deployment, primary: usize, backup: &[u8]) -> Outcome<()> {
     let set_priority = |site: &mut Deployment, priority: u32| {
         let words = format!("CONFIG SET replica-priority {priority}");
@@ -157,21 +138,12 @@ pub(super) fn reported_refusal(site: &Deployment) -> Option<(usize, usize)> {
     Some((replica, primary))
 }
 
-/// Follows the hint. The replica discards its data, unless that is the only copy and no Sentinel
-/// assigns the roles.
+/// Follows the hint. The replica discards its data.
 pub(super) fn end_refusal(
     site: &mut Deployment,
     (replica, primary): (usize, usize),
 ) -> Outcome<()> {
     site.world.note(&format!("an operator ends the refusal of server {replica}"));
-    if site.shape.is_plain() && site.programs[replica].field("master_refused") == Some("empty") {
-        site.if_lossless(|lossless, _| lossless.on_manual_failover());
-        site.request(replica, "REPLICAOF NO ONE")?;
-        for server in (0..site.shape.servers).filter(|server| *server != replica) {
-            site.request(server, &format!("REPLICAOF {} {PORT}", ip(replica)))?;
-        }
-    } else {
-        site.request(replica, &format!("REPLICAOF {} {PORT}", ip(primary)))?;
-    }
+    site.request(replica, &format!("REPLICAOF {} {PORT}", ip(primary)))?;
     site.run(DRAINING)
 }

@@ -30,7 +30,6 @@ pub(crate) struct Plan {
 #[derive(Clone, Debug)]
 pub(crate) struct DeploymentSpec {
     pub(super) servers: usize,
-    /// In plain replication, standalone servers take their place, and are only witnesses.
     pub(super) sentinels: usize,
     pub(super) quorum: usize,
     /// Sentinels run on the servers' hosts, as far as there are any.
@@ -47,13 +46,6 @@ pub(crate) struct DeploymentSpec {
     pub(super) think_time: Span,
     pub(super) aof: Aof,
     pub(crate) lossless: Option<Spec>,
-}
-
-impl DeploymentSpec {
-    /// Whether this is plain replication, without Sentinels.
-    pub(super) fn is_plain(&self) -> bool {
-        self.lossless.as_ref().is_some_and(|spec| spec.is_plain)
-    }
 }
 
 /// A fault, how long after the one before it begins, and how long it lasts.
@@ -95,7 +87,7 @@ pub(super) enum FaultKind {
     Slow,
     /// All its connections are reset.
     Reset,
-    /// An operator types SENTINEL FAILOVER at a Sentinel, or else promotes a server.
+    /// An operator types SENTINEL FAILOVER at a Sentinel.
     Failover,
     /// An operator runs FLUSHALL, perhaps while a replica is disconnected.
     Flush { replica_away: bool },
@@ -208,13 +200,12 @@ impl fmt::Display for Plan {
         let shape = &self.shape;
         writeln!(
             f,
-            "{} servers{}, save '{}', {} {}{}, quorum {}, down after {} ms, \
+            "{} servers{}, save '{}', {} Sentinels{}, quorum {}, down after {} ms, \
              failover-timeout {} ms,\nlinks up to {} us, {CLIENTS} clients resting up to {} ms",
             shape.servers,
             if shape.files { " with files" } else { "" },
             shape.save,
             shape.sentinels,
-            if shape.is_plain() { "witness servers" } else { "Sentinels" },
             if shape.colocated { " beside them" } else { "" },
             shape.quorum,
             shape.down_after.as_millis(),

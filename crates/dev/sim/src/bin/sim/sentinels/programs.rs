@@ -3,7 +3,7 @@
 use super::plan::DeploymentSpec;
 use crate::lossless::Directives;
 use crate::server::{PORT, ip};
-use crate::setup::new_node;
+use crate::setup::{load_settings, new_node};
 use machine::{Address, ListenOn, Machine};
 use node::Node;
 use node::config::{self, Config};
@@ -34,32 +34,20 @@ pub(super) fn server_text(shape: &DeploymentSpec, primary: Option<usize>) -> Str
     text
 }
 
-/// Replaces the lossless directives in a server's configuration.
-pub(super) fn with_directives(text: &[u8], directives: &Directives) -> Vec<u8> {
-    let kept =
-        text.split_inclusive(|byte| *byte == b'\n').filter(|line| !line.starts_with(b"lossless"));
+/// Replaces the directives of lossless mode and of the deployment in a server's configuration.
+fn with_directives(text: &[u8], directives: &Directives) -> Vec<u8> {
+    let is_replaced =
+        |line: &[u8]| line.starts_with(b"lossless") || line.starts_with(b"deployment-");
+    let kept = text.split_inclusive(|byte| *byte == b'\n').filter(|line| !is_replaced(line));
     let added: String =
         directives.lines().map(|(name, value)| format!("{name} \"{value}\"\n")).collect();
     kept.flatten().copied().chain(added.into_bytes()).collect()
-}
-
-/// Returns the configuration of a server that takes the place of a Sentinel as a witness.
-pub(super) fn witness_text() -> String {
-    format!(
-        "port {SENTINEL_PORT}\nbind 0.0.0.0\nprotected-mode no\nsave \"\"\ndbfilename none.rdb\n"
-    )
 }
 
 /// The number of the host of a server or Sentinel.
 pub(super) fn host_of(shape: &DeploymentSpec, program: usize) -> usize {
     let is_shared = shape.colocated && program >= shape.servers;
     if is_shared { program - shape.servers } else { program }
-}
-
-/// The address of a server or Sentinel.
-pub(super) fn address(shape: &DeploymentSpec, program: usize) -> SocketAddr {
-    let port = if program < shape.servers { PORT } else { SENTINEL_PORT };
-    SocketAddr::new(ip(host_of(shape, program)), port)
 }
 
 /// Returns a Sentinel's configuration.
@@ -77,16 +65,19 @@ pub(super) fn sentinel_text(shape: &DeploymentSpec) -> String {
 /// Builds a server from a configuration. With `file`, CONFIG REWRITE can update it.
 pub(super) fn server(
     text: &[u8],
+    directives: &Directives,
     file: bool,
     keeper: Option<Address>,
     seed: u64,
 ) -> Box<dyn Machine> {
-    let mut config = config::read(text, &mut nothing_included).expect("settings that hold");
+    let text = with_directives(text, directives);
+    let mut config = config::read(&text, &mut nothing_included).expect("settings that hold");
     if file {
         config.process.source.path = SERVER_FILE.into();
     }
+    let settings = load_settings(directives.settings_file.as_deref(), &mut config);
     // Outside a cluster, a node sends nothing to a control plane.
-    let node = new_node(config, seed, Address(u32::MAX), None);
+    let node = new_node(config, seed, Address(u32::MAX), None).with_settings(settings);
     Box::new(keeper.into_iter().fold(node, Node::with_lease_keeper))
 }
 

@@ -7,7 +7,7 @@ use super::invariants::{
     Availability, all_agree, check_data_survives, check_one_leader_per_epoch, write_marker,
 };
 use super::operations;
-use super::plan::{CLIENTS, DeploymentSpec, Fault, FaultKind, Plan, Target};
+use super::plan::{CLIENTS, Fault, FaultKind, Plan, Target};
 use super::wait_client::WaitClient;
 use crate::client;
 use crate::counter_client::key;
@@ -66,7 +66,7 @@ impl Run {
 
     fn run_faults(&mut self, plan: &Plan) -> Outcome<RunStats> {
         self.settle(MEETING)?;
-        if self.site.lossless.as_ref().is_some_and(|lossless| !lossless.is_on()) {
+        if self.site.lossless.is_some() {
             self.site.change_lossless(&Change::Enable)?;
             self.settle(MEETING)?;
         }
@@ -82,7 +82,7 @@ impl Run {
             if let Some((change, lead)) = Spec::change_before(&plan.shape.lossless, number, is_calm)
             {
                 self.faults.orphaned |=
-                    matches!(change, Change::PowerFailure | Change::LoseWitnessFiles(_));
+                    matches!(change, Change::PowerFailure | Change::LoseWitnessFile(_));
                 self.site.change_lossless(change)?;
                 self.pass(*lead)?;
             }
@@ -94,9 +94,7 @@ impl Run {
             self.faults.begin(fault, &mut self.site);
             self.served.changed(&self.site, &self.faults);
             if plan.single {
-                if can_fail_over(&plan.shape) {
-                    self.expect_writes()?;
-                }
+                self.expect_writes()?;
                 let end = self.faults.last_end().unwrap_or(0);
                 self.pass(Span(end.saturating_sub(self.site.world.time())))?;
                 self.site.if_lossless(Lossless::disturb);
@@ -129,7 +127,7 @@ impl Run {
 
     /// Silences a lossless primary, whose failover no earlier fault may delay.
     fn check_failover_time(&mut self, seed: u64) -> Outcome<()> {
-        if self.site.lossless.is_none() || self.site.shape.is_plain() {
+        if self.site.lossless.is_none() {
             return Ok(());
         }
         let kinds = [FaultKind::Power, FaultKind::Pause, FaultKind::Partition { with: 0 }];
@@ -147,14 +145,12 @@ impl Run {
     fn operate(&mut self, fault: &Fault, backup: &[u8], plan: &Plan) -> Outcome<()> {
         self.settle(bounds::convergence(&plan.shape))?;
         self.site.world.note(&fault.to_string());
-        let mut primary = operations::prepare(&mut self.site)?;
+        let primary = operations::prepare(&mut self.site)?;
         self.read_answers()?;
         match fault.kind {
             FaultKind::Flush { replica_away } => {
-                let needed = plan.shape.lossless.as_ref().map_or(0, |spec| spec.min_replicas);
-                let is_spare = plan.shape.servers > needed + 1;
-                let away = (replica_away && is_spare).then_some((primary + 1) % plan.shape.servers);
-                primary = operations::flush(&mut self.site, primary, away)?;
+                let away = replica_away.then_some((primary + 1) % plan.shape.servers);
+                operations::flush(&mut self.site, primary, away)?;
             }
             _ => operations::restore(&mut self.site, primary, backup)?,
         }
@@ -264,11 +260,6 @@ impl Run {
         }
         if self.faults.orphaned { Ok(()) } else { check_data_survives(&mut self.site) }
     }
-}
-
-/// Whether writes can resume while a killed primary is down.
-fn can_fail_over(shape: &DeploymentSpec) -> bool {
-    shape.lossless.iter().all(|spec| !spec.is_plain && shape.servers > spec.min_replicas + 1)
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use crate::deployment::{Health, Outcome};
 use crate::sentinels::bounds;
 use crate::sentinels::deployment::Deployment;
 use crate::sentinels::faults::Faults;
-use crate::sentinels::programs;
 use machine::Span;
 
 /// A client that finds no primary notices so within this time, and one that does has written.
@@ -63,20 +62,14 @@ fn can_be_served(site: &Deployment, faults: &Faults) -> bool {
 }
 
 /// Whether lossless mode is sure to allow writes on the first client's side: the servers there were
-/// in sync when the only fault began, and are enough, as are the witnesses.
+/// in sync when the only fault began, and are a majority of the witnesses.
 fn is_permitted(site: &Deployment, faults: &Faults) -> bool {
     let Some(spec) = &site.shape.lossless else { return true };
     let is_here = |number: &usize| is_with_first_client(site, faults, *number);
-    let witnesses = spec.witnesses[0].split(' ');
-    let is_witness = |number: &usize| {
-        let address = programs::address(&site.shape, *number).to_string();
-        witnesses.clone().any(|witness| witness == address)
-    };
-    let present = (0..site.programs.len()).filter(is_here).filter(is_witness).count();
+    let present = (0..site.shape.servers).filter(is_here).count();
     faults.begun == 1
         && spec.changes.iter().all(Option::is_none)
-        && 2 * present > witnesses.clone().count()
-        && (0..site.shape.servers).filter(is_here).count() > spec.min_replicas
+        && 2 * present > site.shape.servers
 }
 
 fn is_with_first_client(site: &Deployment, faults: &Faults, number: usize) -> bool {
