@@ -1,7 +1,7 @@
 //! Work on other threads, such as a load that runs for as long as a measurement or a fault takes.
 
 use anyhow::{Result, anyhow};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread;
 
 /// Runs `load` on another thread during `work`, and returns both results. `load` must end once its
@@ -13,10 +13,20 @@ pub fn with_load<L: Send, W>(
     let stop = AtomicBool::new(false);
     thread::scope(|scope| {
         let load = scope.spawn(|| load(&stop));
+        let stop_load = SetOnDrop(&stop);
         let worked = work();
-        stop.store(true, Relaxed);
+        drop(stop_load);
         Ok((load.join().map_err(|_| anyhow!("the load generator panicked"))??, worked?))
     })
+}
+
+/// Sets a flag when it is dropped, so that the threads of a scope also end if the test panics.
+pub struct SetOnDrop<'a>(pub &'a AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, SeqCst);
+    }
 }
 
 /// Runs `work` for each item on a thread of its own, and returns the results in the same order.

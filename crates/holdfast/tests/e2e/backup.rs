@@ -23,16 +23,16 @@ use testkit::client::Client;
 use testkit::{Outcome, Process, Server, TestDir, holdfast_command, tree, wait_until};
 
 /// A server with a counter, a directory for its backups, and a server to restore them into.
-struct Site {
+struct SourceAndTarget {
     source: Server,
     dir: TestDir,
     target: Server,
 }
 
-impl Site {
+impl SourceAndTarget {
     fn new() -> Self {
         let source = Server::with(&["--repl-diskless-sync-delay", "0"]);
-        Site { source, dir: TestDir::new(), target: Server::start() }
+        SourceAndTarget { source, dir: TestDir::new(), target: Server::start() }
     }
 
     fn increment(&self) {

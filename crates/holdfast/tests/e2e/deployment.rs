@@ -24,25 +24,12 @@ use rustix::process::Signal;
 use std::process::Command;
 use testkit::client::Client;
 use testkit::connection::Connection;
-use testkit::{Outcome, Process, Program, Server, ServerOptions, TIMEOUT, TestDir};
-use testkit::{holdfast_command, ports, retry, wait_until};
+use testkit::deployment::{PASSWORD, PROXY_OFFSET, peers};
+use testkit::{Deployment, Outcome, Process, Server, TIMEOUT, TestDir};
+use testkit::{holdfast_command, retry, wait_until};
 
-/// From a client port to its `proxy-port`.
-const PROXY: u16 = 500;
-const PASSWORD: &str = "secret";
 /// The directives of a cluster of four servers.
 const TWO_SHARDS: &str = "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1";
-
-/// Servers on consecutive ports that have the same directives.
-struct Deployment {
-    first: u16,
-    directives: String,
-    servers: Vec<Server>,
-}
-
-fn peers(first: u16, count: u16) -> String {
-    (first..first + count).map(|port| format!("127.0.0.1:{port}")).collect::<Vec<_>>().join(" ")
-}
 
 /// Sends a line to a port, with the password.
 fn query(port: u16, line: &str) -> Result<String> {
@@ -76,95 +63,15 @@ fn tool(words: &[&str]) -> Command {
     command
 }
 
-impl Deployment {
-    /// Declares `count` servers without starting any.
-    fn declare(count: u16, more: &str) -> Self {
-        let first = ports::reserve_range(10);
-        let directives = format!(
-            "deployment-name shop\ndeployment-peers {}\nrequirepass {PASSWORD}\n{more}",
-            peers(first, count)
-        );
-        Deployment { first, directives, servers: Vec::new() }
-    }
-
-    fn start(count: u16, more: &str) -> Self {
-        let mut deployment = Deployment::declare(count, more);
-        (0..count).for_each(|_| deployment.add(""));
-        deployment.settle();
-        deployment
-    }
-
-    fn options(&self, port: u16, more: &str) -> ServerOptions {
-        let text = format!("{}\nproxy-port {}\n{more}", self.directives, port + PROXY);
-        ServerOptions::new(Program::Holdfast).port(port).config(&text)
-    }
-
-    fn add(&mut self, more: &str) {
-        self.servers.push(self.options(self.first + self.servers.len() as u16, more).start());
-    }
-
-    #[track_caller]
-    fn settle(&self) {
-        for server in &self.servers {
-            expect(server.port, "INFO deployment", "deployment_ready:1");
-            expect(server.port, "INFO deployment", "deployment_state:ok");
-        }
-    }
-
-    /// The indexes of the servers that have this role.
-    fn with_role(&self, role: &str) -> Vec<usize> {
-        let line = format!("deployment_role:{role}");
-        let has_it = |server: &Server| {
-            query(server.port, "INFO deployment").is_ok_and(|info| info.contains(&line))
-        };
-        (0..self.servers.len()).filter(|index| has_it(&self.servers[*index])).collect()
-    }
-
-    fn primary(&self) -> usize {
-        retry("one primary", TIMEOUT, || match self.with_role("primary")[..] {
-            [primary] => Ok(primary),
-            ref all => anyhow::bail!("{all:?}"),
-        })
-    }
-
-    fn proxy(&self, index: usize) -> u16 {
-        self.servers[index % self.servers.len()].port + PROXY
-    }
-
-    fn signal(&self, indexes: &[usize], signal: Signal) {
-        for index in indexes {
-            self.servers[*index].process.signal(signal);
-        }
-    }
-
-    /// Sends SIGTERM to these servers together, and waits until they have exited successfully.
-    #[track_caller]
-    fn stop(&mut self, indexes: &[usize]) {
-        self.signal(indexes, Signal::TERM);
-        for index in indexes {
-            assert!(self.servers[*index].process.wait().success());
-        }
-    }
-
-    /// Sends CONFIG SET with these names and values to every server.
-    fn configure(&self, pairs: &[&str]) {
-        for server in &self.servers {
-            let mut client = server.client();
-            client.ok(&format!("AUTH {PASSWORD}"));
-            assert_eq!(client.call(&[&["CONFIG", "SET"], pairs].concat()), "+OK");
-        }
-    }
-
-    /// Waits until the first server's log and `doctor` have this message. It must not have joined.
-    #[track_caller]
-    fn expect_problem(&self, text: &str) {
-        let server = &self.servers[0];
-        server.dir.wait_for_log(text);
-        let doctor = Outcome::of(&mut tool(&["doctor", &format!("127.0.0.1:{}", server.port)]));
-        let words: Vec<&str> = doctor.stdout.split_whitespace().collect();
-        assert!(words.join(" ").contains(text), "{}", doctor.text());
-        expect(server.port, "INFO deployment", "deployment_role:none");
-    }
+/// Waits until the first server's log and `doctor` have this message. It must not have joined.
+#[track_caller]
+fn expect_problem(set: &Deployment, text: &str) {
+    let server = &set.servers[0];
+    server.dir.wait_for_log(text);
+    let doctor = Outcome::of(&mut tool(&["doctor", &format!("127.0.0.1:{}", server.port)]));
+    let words: Vec<&str> = doctor.stdout.split_whitespace().collect();
+    assert!(words.join(" ").contains(text), "{}", doctor.text());
+    expect(server.port, "INFO deployment", "deployment_role:none");
 }
 
 #[test]
@@ -377,7 +284,7 @@ fn an_empty_server_is_not_ready_while_the_adoption_of_another_is_pending() {
 #[test]
 fn an_existing_cluster_is_adopted_with_its_slots() {
     let up = Up::with(&["-a", PASSWORD]);
-    expect(up.port + PROXY, "MSET a 1 b 2 c 3", "OK");
+    expect(up.port + PROXY_OFFSET, "MSET a 1 b 2 c 3", "OK");
     let all = peers(up.port, 6);
     let declare = |shards: &str| {
         for mut client in (up.port..up.port + 6).map(Client::connect) {
@@ -392,7 +299,7 @@ fn an_existing_cluster_is_adopted_with_its_slots() {
     declare("3");
     expect(up.port, "INFO deployment", "deployment_state:ok");
     (up.port..up.port + 6).for_each(|port| expect(port, "INFO replication", "lossless:ok"));
-    expect(up.port + PROXY, "EXISTS a b c", "3");
+    expect(up.port + PROXY_OFFSET, "EXISTS a b c", "3");
 }
 
 #[test]
@@ -411,7 +318,7 @@ fn a_deployment_that_cannot_form_names_the_cause() {
         for more in ["", "", last] {
             set.add(more);
         }
-        set.expect_problem(text);
+        expect_problem(&set, text);
         assert!(
             query(set.first, "SET a 1")
                 .is_err_and(|error| error.to_string().contains("MASTERDOWN"))
@@ -429,7 +336,7 @@ fn servers_with_different_data_keep_it() {
         set.servers.push(started.expect("it starts"));
     }
     set.add("");
-    set.expect_problem("each have their own data");
+    expect_problem(&set, "each have their own data");
     (0..2).for_each(|index| expect(set.first + index, "INFO deployment", "deployment_ready:0"));
     expect(set.first, "SENTINEL GET-MASTER-ADDR-BY-NAME shop", "(null)");
     (0..2).for_each(|index| expect(set.first + index, "GET a", &index.to_string()));
@@ -467,12 +374,12 @@ fn up_runs_a_replica_set_that_loses_nothing_and_resumes() -> Result<()> {
     expect(up.port, "INFO commandstats", "cmdstat_incr");
     rustix::process::kill_process(up.pid(0), Signal::KILL)?;
     up.dir.wait_for_log(&format!("server {} restarted", up.port));
-    expect(up.port + PROXY, "SET kept yes", "OK");
+    expect(up.port + PROXY_OFFSET, "SET kept yes", "OK");
     stop_check(check, Signal::INT);
     let Up { process, dir, port } = up;
     process.signal(Signal::TERM);
     process.output();
     let _up = Up::spawn(dir, port, &options).ready();
-    expect(port + PROXY, "GET kept", "yes");
+    expect(port + PROXY_OFFSET, "GET kept", "yes");
     Ok(())
 }

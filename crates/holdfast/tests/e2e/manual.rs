@@ -30,10 +30,10 @@ fn the_quick_start_works() {
 
 #[test]
 fn the_replica_set_setup_and_its_backup_work() {
-    let mut hosts = Hosts::new();
-    hosts.run_page("docs/deploy/deployment.md");
-    assert_eq!(hosts.daemons.len(), 3);
-    hosts.run_page("docs/operate/backup.md");
+    let mut runner = PageRunner::new();
+    runner.run_page("docs/deploy/deployment.md");
+    assert_eq!(runner.daemons.len(), 3);
+    runner.run_page("docs/operate/backup.md");
 }
 
 #[test]
@@ -53,29 +53,29 @@ fn the_cluster_setup_works() {
 
 #[test]
 fn a_running_cluster_is_secured_and_restarts() {
-    let (mut hosts, certificates) = (Hosts::new(), Certificates::generate());
-    hosts.run_page("docs/deploy/cluster.md");
+    let (mut runner, certificates) = (PageRunner::new(), Certificates::generate());
+    runner.run_page("docs/deploy/cluster.md");
     let files = [certificates.ca(), certificates.cert(), certificates.key()];
     for host in HOSTS {
         for (from, name) in files.iter().zip(["ca.crt", "node.crt", "node.key"]) {
-            fs::copy(from, hosts.directory(host).join(name)).expect("a copy");
+            fs::copy(from, runner.directory(host).join(name)).expect("a copy");
         }
     }
-    hosts.run_page("docs/operate/security.md");
-    hosts.daemons.clear();
+    runner.run_page("docs/operate/security.md");
+    runner.daemons.clear();
     for host in HOSTS {
-        hosts.run(host, "holdfast server node1.conf\nholdfast server node2.conf");
+        runner.run(host, "holdfast server node1.conf\nholdfast server node2.conf");
     }
     let check =
         blocks("docs/operate/security.md").into_iter().rfind(|block| block.marker == ["run"]);
-    hosts.run(DEFAULT_HOST, &check.expect("the last step").text);
+    runner.run(DEFAULT_HOST, &check.expect("the last step").text);
 }
 
 #[test]
 fn lossless_mode_is_enabled_changed_and_disabled() {
-    let mut hosts = Hosts::new();
-    hosts.run_page("docs/deploy/cluster.md");
-    hosts.run_page("docs/deploy/lossless.md");
+    let mut runner = PageRunner::new();
+    runner.run_page("docs/deploy/cluster.md");
+    runner.run_page("docs/deploy/lossless.md");
 }
 
 #[test]
@@ -117,13 +117,14 @@ fn blocks(page: &str) -> Vec<Block> {
 
 /// Runs the marked blocks of a page, and returns how many processes they started.
 fn run_page(page: &str) -> usize {
-    let mut hosts = Hosts::new();
-    hosts.run_page(page);
-    hosts.daemons.len()
+    let mut runner = PageRunner::new();
+    runner.run_page(page);
+    runner.daemons.len()
 }
 
+/// Runs the blocks of pages, with a directory and loopback ports for each host that they name.
 #[derive(Default)]
-struct Hosts {
+struct PageRunner {
     daemons: Vec<Process>,
     /// The `export` lines so far.
     exports: String,
@@ -131,11 +132,11 @@ struct Hosts {
     dir: TestDir,
 }
 
-impl Hosts {
+impl PageRunner {
     fn new() -> Self {
-        let hosts = Hosts::default();
-        std::os::unix::fs::symlink(holdfast(), hosts.dir.file("holdfast")).expect("a link");
-        hosts
+        let runner = PageRunner::default();
+        std::os::unix::fs::symlink(holdfast(), runner.dir.file("holdfast")).expect("a link");
+        runner
     }
 
     fn run_page(&mut self, page: &str) {

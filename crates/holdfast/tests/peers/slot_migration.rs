@@ -6,8 +6,9 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
-use testkit::client::Client;
-use testkit::{Process, Program, Server, TestDir, until, wait_until};
+use testkit::client::{Client, show};
+use testkit::connection::{Address, Connection};
+use testkit::{ClusterClient, Process, Program, Server, TestDir, until, wait_until};
 use wire::slot::slot;
 
 impl Pair {
@@ -45,53 +46,17 @@ impl Pair {
     }
 }
 
-/// A client that follows redirections as `redis-cli -c` does, and counts.
-struct Follower {
-    nodes: Vec<(u16, Client)>,
-    at: usize,
-    asked: usize,
-    moved: usize,
-}
-
-impl Follower {
-    fn new(ports: [u16; 2]) -> Self {
-        let nodes = ports.map(|port| (port, Client::connect(port))).into();
-        Follower { nodes, at: 0, asked: 0, moved: 0 }
-    }
-
-    fn call(&mut self, words: &str) -> String {
-        let mut asking: Option<usize> = None;
-        for _ in 0..32 {
-            if let Some(index) = asking {
-                self.nodes[index].1.ok("ASKING");
-            }
-            let at = asking.take().unwrap_or(self.at);
-            let reply = self.nodes[at].1.line(words);
-            let target = |reply: &str| {
-                let port: u16 = reply.rsplit(':').next()?.parse().ok()?;
-                self.nodes.iter().position(|(known, _)| *known == port)
-            };
-            if reply.starts_with("-MOVED ") {
-                self.at = target(&reply).expect("a node of the pair");
-                self.moved += 1;
-            } else if reply.starts_with("-ASK ") {
-                asking = target(&reply);
-                self.asked += 1;
-            } else {
-                return reply;
-            }
-        }
-        panic!("sent from one to the other: {words}");
-    }
-}
-
 /// The number of slots to reshard.
 const SLOTS: u32 = 60;
 
 /// Increments counters until stopped, and checks that each always has the expected value.
 fn raise(ports: [u16; 2], stop: Arc<AtomicBool>, who: usize) -> JoinHandle<(u64, usize)> {
     thread::spawn(move || {
-        let mut follower = Follower::new(ports);
+        let connect = |address: Address| {
+            assert!(ports.contains(&address.0.port()), "{address:?} is not a node of the pair");
+            Connection::open(address)
+        };
+        let mut client = ClusterClient::new(Connection::open(ports[0]).unwrap(), &connect);
         let keys = (0..).map(|n| format!("{who}:{n}"));
         let keys: Vec<String> =
             keys.filter(|key| u32::from(slot(key.as_bytes())) < SLOTS).take(40).collect();
@@ -100,15 +65,15 @@ fn raise(ports: [u16; 2], stop: Arc<AtomicBool>, who: usize) -> JoinHandle<(u64,
         while !stop.load(Ordering::Relaxed) {
             for (key, count) in keys.iter().zip(&mut counts) {
                 *count += 1;
-                let raised = follower.call(&format!("INCR {key}"));
+                let raised = show(&client.call(&format!("INCR {key}")).unwrap());
                 assert_eq!(raised, format!(":{count}"), "{key}");
                 total += 1;
             }
         }
         for (key, count) in keys.iter().zip(&counts) {
-            assert_eq!(follower.call(&format!("GET {key}")), count.to_string());
+            assert_eq!(show(&client.call(&format!("GET {key}")).unwrap()), count.to_string());
         }
-        (total, follower.moved + follower.asked)
+        (total, client.redirects)
     })
 }
 
@@ -193,8 +158,9 @@ fn cluster_fix_repairs_an_open_slot() {
         let (_, printed) = pair.tool("fix", "");
         assert!(printed.contains("Moving slot 5061"), "{printed}");
         pair.check();
-        let mut follower = Follower::new(pair.ports);
-        assert_eq!(follower.call("MGET bar x{bar} y{bar}"), "[1 2 3]");
+        let seed = Connection::open(pair.ports[0]).unwrap();
+        let reply = ClusterClient::new(seed, &Connection::open).call("MGET bar x{bar} y{bar}");
+        assert_eq!(show(&reply.unwrap()), "[1 2 3]");
     }
 }
 

@@ -1,21 +1,20 @@
 //! BGSAVE on every primary, more writes, and then the documented restore of those files.
 
-use crate::harness::{Deployment, Topology, is_lossless, test_each_topology, wait_for};
+use crate::harness::{Setup, Topology, is_lossless, test_each_topology, wait_for};
 use std::fs;
 
 fn back_up_and_restore(topology: Topology) {
-    let mut deployment = Deployment::start(topology);
-    let shards = deployment.settle();
-    let saved = deployment.writer.count();
-    let backups: Vec<Vec<u8>> =
-        shards.iter().map(|shard| back_up(&deployment, shard.primary)).collect();
+    let mut setup = Setup::start(topology);
+    let shards = setup.settle();
+    let saved = setup.writer.count();
+    let backups: Vec<Vec<u8>> = shards.iter().map(|shard| back_up(&setup, shard.primary)).collect();
     // The write that was under way during the last save may or may not be in it.
-    let unsaved = deployment.writer.count() + 1;
-    deployment.writer.wait_for_writes();
+    let unsaved = setup.writer.count() + 1;
+    setup.wait_for_writes();
 
-    deployment.writer.pause();
-    deployment.sentinels.iter_mut().for_each(|sentinel| sentinel.stop());
-    let allow_failover = |deployment: &Deployment, allowed: bool| {
+    setup.writer.pause();
+    setup.sentinels.iter_mut().for_each(|sentinel| sentinel.stop());
+    let allow_failover = |setup: &Setup, allowed: bool| {
         let (directive, value) = match topology {
             Topology::Cluster => {
                 ("cluster-replica-no-failover", if allowed { "no" } else { "yes" })
@@ -24,12 +23,12 @@ fn back_up_and_restore(topology: Topology) {
             _ => return,
         };
         for replica in shards.iter().flat_map(|shard| &shard.replicas) {
-            deployment.servers[*replica].run(&format!("CONFIG SET {directive} {value}"));
+            setup.servers[*replica].run(&format!("CONFIG SET {directive} {value}"));
         }
     };
-    allow_failover(&deployment, false);
+    allow_failover(&setup, false);
     for (shard, backup) in shards.iter().zip(&backups) {
-        let primary = &mut deployment.servers[shard.primary];
+        let primary = &mut setup.servers[shard.primary];
         primary.shut_down();
         fs::rename(primary.server.dir.file("dump.rdb"), primary.server.dir.path("old.rdb"))
             .expect("a dump");
@@ -40,26 +39,26 @@ fn back_up_and_restore(topology: Topology) {
         }
     }
     for shard in &shards {
-        deployment.servers[shard.primary].start();
+        setup.servers[shard.primary].start();
     }
     if is_lossless() {
-        deployment.take_over(&shards);
+        setup.take_over(&shards);
     }
-    deployment.quiesce();
-    allow_failover(&deployment, true);
-    deployment.start_all(None);
+    setup.quiesce();
+    allow_failover(&setup, true);
+    setup.start_all(None);
 
-    let undone = deployment.writer.split_off(unsaved);
-    deployment.writer.split_off(saved);
-    deployment.verify();
-    deployment.verify_absent(&undone);
-    for (before, after) in shards.iter().zip(deployment.settle()) {
+    let undone = setup.writer.split_off_keys(unsaved);
+    setup.writer.split_off_keys(saved);
+    setup.verify();
+    setup.verify_absent(&undone);
+    for (before, after) in shards.iter().zip(setup.settle()) {
         assert_eq!(before.primary, after.primary, "a restore causes no failover");
     }
 }
 
-fn back_up(deployment: &Deployment, primary: usize) -> Vec<u8> {
-    let node = &deployment.servers[primary];
+fn back_up(setup: &Setup, primary: usize) -> Vec<u8> {
+    let node = &setup.servers[primary];
     wait_for("an earlier save to end", || node.check("rdb_bgsave_in_progress", "0"));
     node.run("BGSAVE");
     wait_for("the save to end", || node.check("rdb_bgsave_in_progress", "0"));

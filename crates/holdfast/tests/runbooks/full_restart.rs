@@ -1,14 +1,14 @@
 //! Everything is stopped, and one server does not start again until later.
 
-use crate::harness::{Deployment, Topology, is_lossless, wait_for};
+use crate::harness::{Setup, Topology, is_lossless, wait_for};
 
 fn with_a_replica_missing(topology: Topology) {
-    let mut deployment = Deployment::start(topology);
-    let shards = deployment.stop_all();
-    deployment.start_all(Some(shards[0].replicas[0]));
-    deployment.verify();
-    deployment.start_all(None);
-    deployment.verify();
+    let mut setup = Setup::start(topology);
+    let shards = setup.stop_all();
+    setup.start_all(Some(shards[0].replicas[0]));
+    setup.verify();
+    setup.start_all(None);
+    setup.verify();
 }
 
 #[test]
@@ -28,27 +28,27 @@ fn cluster_with_a_replica_missing() {
 
 #[test]
 fn sentinel_with_the_primary_missing() {
-    let mut deployment = Deployment::start(Topology::Sentinel);
-    let shards = deployment.stop_all();
-    deployment.start_all(Some(shards[0].primary));
-    deployment.verify();
-    deployment.start_all(None);
-    deployment.verify();
+    let mut setup = Setup::start(Topology::Sentinel);
+    let shards = setup.stop_all();
+    setup.start_all(Some(shards[0].primary));
+    setup.verify();
+    setup.start_all(None);
+    setup.verify();
 }
 
 #[test]
 fn cluster_with_a_primary_missing() {
-    let mut deployment = Deployment::start(Topology::Cluster);
-    let shard = deployment.stop_all().remove(0);
-    deployment.start_all(Some(shard.primary));
+    let mut setup = Setup::start(Topology::Cluster);
+    let shard = setup.stop_all().remove(0);
+    setup.start_all(Some(shard.primary));
     // A replica that has not seen its primary since it started does not take over by itself.
-    let replica = &deployment.servers[shard.replicas[0]];
+    let replica = &setup.servers[shard.replicas[0]];
     // In lossless mode, it has also left the in-sync set by stopping first.
     let command = if is_lossless() { "LOSSLESS TAKEOVER" } else { "CLUSTER FAILOVER FORCE" };
     wait_for("the replica to take over", || {
         replica.check("role", "master").inspect_err(|_| drop(replica.text(command)))
     });
-    deployment.verify();
-    deployment.start_all(None);
-    deployment.verify();
+    setup.verify();
+    setup.start_all(None);
+    setup.verify();
 }

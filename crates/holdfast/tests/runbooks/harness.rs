@@ -1,21 +1,21 @@
-//! Deployments of real processes, their data, and the client that writes to them.
+//! Setups of real processes, their data, and the client that writes to them.
 
 mod cluster;
 mod connection;
 mod dataset;
-mod deployment;
 mod lossless;
 mod node;
 mod security;
 mod sentinel;
+mod setup;
 mod writer;
 
 pub(crate) use cluster::Tool;
 pub(crate) use connection::{NEW_PASSWORD, PASSWORD, connect};
 pub(crate) use dataset::tag;
-pub(crate) use deployment::{Deployment, Topology};
 pub(crate) use lossless::is_lossless;
 pub(crate) use security::{SERVER_USERS, Security};
+pub(crate) use setup::{Setup, Topology};
 
 use std::process::{Command, Stdio};
 use std::time::Duration;

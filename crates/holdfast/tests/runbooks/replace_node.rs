@@ -1,62 +1,62 @@
 //! A server is lost for good, and a new, empty one takes its place.
 
-use crate::harness::{Deployment, Tool, Topology, is_lossless};
+use crate::harness::{Setup, Tool, Topology, is_lossless};
 
-fn add_replica(deployment: &mut Deployment, primary: usize) {
+fn add_replica(setup: &mut Setup, primary: usize) {
     if is_lossless() {
-        deployment.add_member();
-        deployment.wait_for_manager();
+        setup.add_member();
+        setup.wait_for_manager();
     } else {
-        deployment.add_server(&format!("replicaof 127.0.0.1 {}", deployment.servers[primary].port));
+        setup.add_server(&format!("replicaof 127.0.0.1 {}", setup.servers[primary].port));
     }
 }
 
 #[test]
 fn standalone() {
-    let mut deployment = Deployment::start(Topology::Standalone);
-    deployment.servers[1].server.process.kill();
-    add_replica(&mut deployment, 0);
+    let mut setup = Setup::start(Topology::Standalone);
+    setup.servers[1].server.process.kill();
+    add_replica(&mut setup, 0);
     if is_lossless() {
         // The lost server was a witness. Afterwards, the shard survives the loss of another.
-        deployment.servers[2].server.process.kill();
+        setup.servers[2].server.process.kill();
     }
-    deployment.verify();
+    setup.verify();
 }
 
 #[test]
 fn sentinel() {
-    let mut deployment = Deployment::start(Topology::Sentinel);
-    deployment.servers[0].server.process.kill();
-    let primary = deployment.settle()[0].primary;
-    add_replica(&mut deployment, primary);
-    for sentinel in &deployment.sentinels {
-        deployment.settle();
+    let mut setup = Setup::start(Topology::Sentinel);
+    setup.servers[0].server.process.kill();
+    let primary = setup.settle()[0].primary;
+    add_replica(&mut setup, primary);
+    for sentinel in &setup.sentinels {
+        setup.settle();
         sentinel.run("SENTINEL RESET db");
     }
-    deployment.verify();
-    for sentinel in &deployment.sentinels {
+    setup.verify();
+    for sentinel in &setup.sentinels {
         assert!(sentinel.run("SENTINEL MASTER db").contains(" num-slaves 2 "));
     }
 }
 
 #[test]
 fn cluster() {
-    let mut deployment = Deployment::start(Topology::Cluster);
-    let shard = deployment.settle().remove(0);
-    let lost = deployment.node_id(shard.primary);
-    deployment.servers[shard.primary].server.process.kill();
-    deployment.settle();
+    let mut setup = Setup::start(Topology::Cluster);
+    let shard = setup.settle().remove(0);
+    let lost = setup.node_id(shard.primary);
+    setup.servers[shard.primary].server.process.kill();
+    setup.settle();
     // The replacement joins while the lost node is still a member.
     if is_lossless() {
-        add_replica(&mut deployment, shard.replicas[0]);
+        add_replica(&mut setup, shard.replicas[0]);
     } else {
-        deployment.add_node(Tool::native(), Some(shard.replicas[0]));
+        setup.add_node(Tool::native(), Some(shard.replicas[0]));
     }
-    for (_, node) in deployment.running() {
+    for (_, node) in setup.running() {
         // Gossip may have spread the ban already.
         let reply = node.text(&format!("CLUSTER FORGET {lost}")).expect("a reply");
         assert!(reply == "+OK" || reply.contains("Unknown node"), "{reply}");
     }
-    deployment.verify();
-    Tool::native().run(&format!("check {}", deployment.entry_point()));
+    setup.verify();
+    Tool::native().run(&format!("check {}", setup.entry_point()));
 }

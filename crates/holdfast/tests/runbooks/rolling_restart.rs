@@ -1,44 +1,44 @@
 //! Every process is restarted in turn, as for an upgrade, while the client keeps writing.
 
-use crate::harness::{Deployment, Topology};
+use crate::harness::{Setup, Topology};
 
-fn restart(deployment: &mut Deployment, server: usize) {
-    deployment.servers[server].restart();
-    deployment.settle();
-    deployment.writer.wait_for_writes();
+fn restart(setup: &mut Setup, server: usize) {
+    setup.servers[server].restart();
+    setup.settle();
+    setup.wait_for_writes();
 }
 
 #[test]
 fn standalone() {
-    let mut deployment = Deployment::start(Topology::Standalone);
+    let mut setup = Setup::start(Topology::Standalone);
     for server in [1, 2, 0] {
-        restart(&mut deployment, server);
+        restart(&mut setup, server);
     }
-    deployment.verify();
+    setup.verify();
 }
 
 #[test]
 fn sentinel() {
-    let mut deployment = Deployment::start(Topology::Sentinel);
+    let mut setup = Setup::start(Topology::Sentinel);
     for sentinel in 0..3 {
-        deployment.sentinels[sentinel].restart();
-        deployment.settle();
+        setup.sentinels[sentinel].restart();
+        setup.settle();
     }
     for replica in [1, 2] {
-        restart(&mut deployment, replica);
+        restart(&mut setup, replica);
     }
-    let old_primary = deployment.sentinel_failover();
-    restart(&mut deployment, old_primary);
-    deployment.verify();
+    let old_primary = setup.sentinel_failover();
+    restart(&mut setup, old_primary);
+    setup.verify();
 }
 
 #[test]
 fn cluster() {
-    let mut deployment = Deployment::start(Topology::Cluster);
-    for shard in deployment.settle() {
-        restart(&mut deployment, shard.replicas[0]);
-        deployment.cluster_failover(shard.replicas[0]);
-        restart(&mut deployment, shard.primary);
+    let mut setup = Setup::start(Topology::Cluster);
+    for shard in setup.settle() {
+        restart(&mut setup, shard.replicas[0]);
+        setup.cluster_failover(shard.replicas[0]);
+        restart(&mut setup, shard.primary);
     }
-    deployment.verify();
+    setup.verify();
 }

@@ -1,9 +1,9 @@
 //! A cluster gets a fourth shard and gives it up again.
 
-use crate::harness::{Deployment, PASSWORD, Tool, Topology, is_lossless};
+use crate::harness::{PASSWORD, Setup, Tool, Topology, is_lossless};
 
 fn scale_out_and_in(tool: Tool) {
-    let mut cluster = Deployment::start(Topology::Cluster);
+    let mut cluster = Setup::start(Topology::Cluster);
     if is_lossless() {
         return scale_by_declaration(cluster, tool);
     }
@@ -30,7 +30,7 @@ fn scale_out_and_in(tool: Tool) {
 }
 
 /// In a deployment, the manager moves the slots, and the tool only checks the result.
-fn scale_by_declaration(mut cluster: Deployment, tool: Tool) {
+fn scale_by_declaration(mut cluster: Setup, tool: Tool) {
     (0..2).for_each(|_| cluster.add_member());
     for shards in [4, 3] {
         cluster.scale(shards);
@@ -52,7 +52,7 @@ fn with_redis_cli() {
 
 #[test]
 fn a_shard_with_a_broken_replica_gives_slots_away() {
-    let cluster = Deployment::start(Topology::Cluster);
+    let cluster = Setup::start(Topology::Cluster);
     let shards = cluster.settle();
     let replica = &cluster.servers[shards[0].replicas[0]];
     replica.run("CONFIG SET masterauth wrong");

@@ -2,13 +2,13 @@
 //! while servers and tools are killed and both clusters are resharded. After each event, a restore
 //! to a random time and a backup of the mirror must each equal a model of the writes.
 
-mod site;
+mod cluster;
 mod workload;
 
 use super::Options;
 use super::rng::Rng;
 use anyhow::{Context, Result, ensure};
-use site::Site;
+use cluster::ReshardedCluster;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
@@ -30,7 +30,7 @@ enum Event {
 
 struct Bench {
     dir: TestDir,
-    sites: [Site; 2],
+    clusters: [ReshardedCluster; 2],
     tools: Vec<Process>,
     /// For restores and for the mirror.
     models: [Model; 2],
@@ -39,10 +39,13 @@ struct Bench {
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     let mut rng = Rng::new(options.seed);
-    let sites = [Site::start(3, "")?, Site::start(2, "standby yes")?];
+    let clusters = [
+        ReshardedCluster::start("source", 3, "")?,
+        ReshardedCluster::start("target", 2, "standby yes")?,
+    ];
     let (models, scratch) = ([Model::start()?, Model::start()?], Model::start()?);
-    let workload = Workload::new(sites[0].proxies());
-    let mut bench = Bench { dir: TestDir::new(), sites, tools: Vec::new(), models, scratch };
+    let workload = Workload::new(clusters[0].proxies());
+    let mut bench = Bench { dir: TestDir::new(), clusters, tools: Vec::new(), models, scratch };
     let work = || {
         bench.tools = vec![bench.start_tool(0)?, bench.start_tool(1)?];
         bench.tools[0].wait_for_log("Saved")?;
@@ -72,7 +75,7 @@ impl Bench {
     }
 
     fn start_tool(&self, which: usize) -> Result<Process> {
-        let [source, target] = self.sites.each_ref().map(Site::address);
+        let [source, target] = self.clusters.each_ref().map(ReshardedCluster::address);
         let follow =
             ["backup", "create", "--follow", "--snapshot-every", "20s", &source, "archive"];
         let mirror = ["mirror", &source, &target];
@@ -85,8 +88,8 @@ impl Bench {
         thread::sleep(Duration::from_millis(rng.below(500) as u64));
         match event {
             Event::Calm => thread::sleep(Duration::from_secs(2)),
-            Event::KillServer(site) => self.sites[site].restart(rng)?,
-            Event::Reshard(site) => self.sites[site].reshard()?,
+            Event::KillServer(cluster) => self.clusters[cluster].restart(rng)?,
+            Event::Reshard(cluster) => self.clusters[cluster].reshard()?,
             Event::KillTool(which) => {
                 self.tools[which].kill();
                 thread::sleep(Duration::from_millis(rng.below(2000) as u64));
@@ -101,10 +104,15 @@ impl Bench {
         workload.check(&counts, oldest, time).context("the restore")?;
         self.models[0].compare(&counts, &self.scratch).context("the restore")?;
 
-        eventually("the mirror", || workload.check(&self.sites[1].counts()?, ended, u64::MAX))?;
+        eventually("the mirror", || workload.check(&self.clusters[1].counts()?, ended, u64::MAX))?;
         let _ = std::fs::remove_dir_all(self.dir.path("copy"));
         eventually("a backup", || {
-            run_checked(&mut self.command(&["backup", "create", &self.sites[1].address(), "copy"]))
+            run_checked(&mut self.command(&[
+                "backup",
+                "create",
+                &self.clusters[1].address(),
+                "copy",
+            ]))
         })?;
         self.restore(&["copy"])?;
         self.models[1].compare(&self.scratch.counts()?, &self.scratch).context("the mirror")?;

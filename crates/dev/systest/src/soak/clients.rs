@@ -5,13 +5,13 @@
 //! Sentinels, behind `holdfast proxy --sentinel`, which only forwards bytes.
 
 mod programs;
-pub(super) mod site;
+pub(super) mod servers;
 
 use super::Options;
 use crate::lan::Lan;
 use anyhow::{Context, Result, ensure};
 use programs::{Figures, Packages, Run};
-use site::{CLIENT, Fault, Site, Topology};
+use servers::{CLIENT, Fault, ProxiedServers, Topology};
 use std::fmt::Write;
 use testkit::in_parallel;
 
@@ -44,17 +44,18 @@ fn measure(
     topology: Topology,
     fault: Fault,
 ) -> Result<Vec<(&'static str, Figures)>> {
-    let lan = Lan::of(&site::HOSTS)?;
+    let lan = Lan::of(&servers::HOSTS)?;
     lan.inside(CLIENT, || {
-        let mut site = Site::start(&lan, &options.ours, topology)?;
+        let mut servers = ProxiedServers::start(&lan, &options.ours, topology)?;
         let programs = programs::ALL.iter();
         let programs = programs.filter(|own| own.suits_clusters || topology != Topology::Cluster);
         let mut runs: Vec<Run<'_>> =
             programs.map(|own| Run::start(own, &lan, packages)).collect::<Result<_>>()?;
         for round in 1..=options.rounds {
             runs.iter_mut().try_for_each(Run::await_progress)?;
-            site.replace_primary(fault)
-                .with_context(|| format!("round {round}\n{}", site.logs()))?;
+            servers
+                .replace_primary(fault)
+                .with_context(|| format!("round {round}\n{}", servers.logs()))?;
         }
         runs.iter_mut().try_for_each(Run::await_progress)?;
         runs.iter_mut().for_each(Run::stop_requests);

@@ -11,7 +11,7 @@ use super::Options;
 use super::rng::Rng;
 use crate::lan::Lan;
 use anyhow::{Context, Result, ensure};
-use hosts::{Hosts, Shape};
+use hosts::{NamedHosts, Shape};
 use rustix::process::Signal;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -57,7 +57,7 @@ fn run_topology(
     mut rng: Rng,
 ) -> Result<()> {
     let lan = Lan::of(&hosts::ALL)?;
-    let mut hosts = Hosts::new(&lan, &options.ours, shapes[0])?;
+    let mut hosts = NamedHosts::new(&lan, &options.ours, shapes[0])?;
     lan.inside(hosts::CLIENT, || {
         let elapsed = found(&mut hosts)?;
         println!("{name}: the first write succeeded after {elapsed:.2?}");
@@ -88,7 +88,7 @@ fn run_topology(
 }
 
 /// Starts the servers, and returns the time until the first write.
-fn found(hosts: &mut Hosts<'_>) -> Result<Duration> {
+fn found(hosts: &mut NamedHosts<'_>) -> Result<Duration> {
     (0..hosts::COUNT).try_for_each(|host| hosts.start(host))?;
     let began = Instant::now();
     eventually("the first write", || hosts.proxy()?.query("SET first 1").map(drop))?;
@@ -96,7 +96,7 @@ fn found(hosts: &mut Hosts<'_>) -> Result<Duration> {
 }
 
 /// Returns the keys that it has written.
-fn populate(hosts: &Hosts<'_>) -> Result<Vec<String>> {
+fn populate(hosts: &NamedHosts<'_>) -> Result<Vec<String>> {
     hosts.settle()?;
     let keys: Vec<String> = (0..KEYS).map(|number| format!("key:{number}")).collect();
     let mut proxy = hosts.proxy()?;
@@ -106,7 +106,7 @@ fn populate(hosts: &Hosts<'_>) -> Result<Vec<String>> {
     Ok(keys)
 }
 
-fn apply(event: Event, hosts: &mut Hosts<'_>, rng: &mut Rng) -> Result<()> {
+fn apply(event: Event, hosts: &mut NamedHosts<'_>, rng: &mut Rng) -> Result<()> {
     match event {
         Event::ReplaceHost => {
             let host = rng.below(hosts::COUNT);
@@ -130,7 +130,7 @@ fn apply(event: Event, hosts: &mut Hosts<'_>, rng: &mut Rng) -> Result<()> {
     }
 }
 
-fn verify(hosts: &Hosts<'_>, keys: &[String]) -> Result<()> {
+fn verify(hosts: &NamedHosts<'_>, keys: &[String]) -> Result<()> {
     hosts.settle()?;
     let missing = eventually("all keys can be read", || hosts.proxy()?.count_missing(keys))?;
     ensure!(missing == 0, "{missing} keys are missing");

@@ -9,12 +9,12 @@
 //! Finally, [`address`] tests the virtual IP that `holdfast-vip` moves.
 
 mod address;
-mod deployment;
 pub(crate) mod isolated;
+mod running;
 
 use crate::lan::Host::{self, A, B, C};
 use anyhow::{Result, ensure};
-use deployment::{Deployment, Role, SENTINEL, SERVER, connect};
+use running::{Role, RunningLayout, SENTINEL, SERVER, connect};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
@@ -132,11 +132,11 @@ fn survive(only: &str) -> Result<()> {
 
 /// Runs a fault until all is well again, and prints its row. Fails unless it is as documented.
 fn play(layout: &'static Layout, fault: Fault, name: &str) -> Result<()> {
-    let mut deployment = Deployment::start(layout, |_| Ok(()))?;
-    deployment.settle()?;
-    let sentinels = layout.sentinels.iter().map(|host| deployment.address(*host, SENTINEL));
+    let mut running = RunningLayout::start(layout, |_| Ok(()))?;
+    running.settle()?;
+    let sentinels = layout.sentinels.iter().map(|host| running.address(*host, SENTINEL));
     let sentinels = sentinels.collect::<Result<Vec<_>>>()?;
-    let first_server = deployment.address(layout.servers[0], SERVER)?;
+    let first_server = running.address(layout.servers[0], SERVER)?;
     let connect_to_primary = || {
         if sentinels.is_empty() {
             connect(first_server)
@@ -144,23 +144,20 @@ fn play(layout: &'static Layout, fault: Fault, name: &str) -> Result<()> {
             sentinel::connect_to_primary(&sentinels, connect)
         }
     };
-    let lan = Arc::clone(&deployment.lan);
-    let writers = Writers {
-        count: 1,
-        pause: Duration::from_millis(20),
-        reconnect_after: Duration::from_secs(1),
-        connect: &|| lan.inside(Host::D, connect_to_primary),
-    };
+    let lan = Arc::clone(&running.lan);
+    let writers = Writers::new(|_| lan.inside(Host::D, connect_to_primary))
+        .pause(Duration::from_millis(20))
+        .reconnect_after(Duration::from_secs(1));
     let (history, (period, primary)) = writers.during(|history| {
         history.wait_for_writes(20)?;
         let began = Instant::now();
-        deployment.inject(fault)?;
+        running.inject(fault)?;
         thread::sleep(FAULT);
         let period = began..Instant::now();
-        deployment.repair(fault)?;
-        Ok((period, deployment.settle()?))
+        running.repair(fault)?;
+        Ok((period, running.settle()?))
     })?;
-    let lost = history.count_lost(&mut deployment.connect(primary, SERVER)?)?;
+    let lost = history.count_lost(&mut running.connect(primary, SERVER)?)?;
     let survived = history.has_write_in(period.end - LAST..period.end);
     let outage = format!("{:.1} s", history.longest_outage(period).as_secs_f64());
     let (word, outage) = if survived { ("yes", &*outage) } else { ("no", "-") };

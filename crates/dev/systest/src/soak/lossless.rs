@@ -8,16 +8,16 @@
 //! A control repeats the partitions with `lossless no`, and must lose writes in each of them.
 
 mod clients;
-mod deployment;
 pub(crate) mod downtime;
 mod faults;
+mod shard;
 
 use super::Options;
 use super::rng::Rng;
 use anyhow::{Context, Result, ensure};
 use clients::Outcome;
-use deployment::{Deployment, Layout, Timing, Topology};
 use faults::Fault;
+use shard::{Layout, TestedShard, Timing, Topology};
 use testkit::in_parallel;
 use testkit::measured::median;
 
@@ -44,7 +44,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut failures = Vec::new();
     for all in [&mut lossless, &mut control] {
         let errors = in_parallel(all.iter_mut(), |series| {
-            let result = Deployment::run(series.layout, |deployment| series.run_rounds(deployment));
+            let result = TestedShard::run(series.layout, |shard| series.run_rounds(shard));
             Ok(result.err().map(|error| format!("{}: {error:#}", series.layout.name())))
         })?;
         print_table(all);
@@ -82,12 +82,12 @@ fn plan(options: &Options, lossless: bool, rng: &mut Rng) -> Vec<Series> {
 }
 
 impl Series {
-    fn run_rounds(&mut self, deployment: &mut Deployment<'_>) -> Result<()> {
+    fn run_rounds(&mut self, shard: &mut TestedShard<'_>) -> Result<()> {
         for round in 1..=self.rounds {
             let index = (round as usize - 1) % self.rows.len();
             let row = &mut self.rows[index];
             let context = format!("round {round} ({})", row.fault.name());
-            let outcome = faults::run_round(deployment, row.fault, round, &mut self.rng);
+            let outcome = faults::run_round(shard, row.fault, round, &mut self.rng);
             let outcome = outcome.with_context(|| context.clone())?;
             row.outcomes.push(outcome);
             // Later rounds would push the cause out of the logs that are printed.

@@ -6,11 +6,10 @@ use super::Options;
 use super::servers::server;
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
-use testkit::{Program, Server, try_until, with_load};
+use testkit::{Program, Server, Writers, try_until};
 
 /// A round kills within this time, in milliseconds.
 const LIFE: u64 = 900;
@@ -94,17 +93,8 @@ fn count(server: &Server) -> Option<u64> {
 /// Counts up until the server is killed; the last answer.
 fn count_for(primary: &mut Server, life: Duration, saves: bool) -> Result<u64> {
     let at = primary.address();
-    let writer = |stop: &AtomicBool| {
-        let mut last = 0;
-        while !stop.load(Relaxed) {
-            let Ok(mut connection) = Connection::open(at) else { continue };
-            while let Ok(reply) = connection.ask("INCR count") {
-                last = reply.parse().unwrap_or(last);
-            }
-        }
-        Ok(last)
-    };
-    let (last, ()) = with_load(writer, || {
+    let writers = Writers::new(|_| Connection::open(at)).increment(["count"]);
+    let (history, ()) = writers.stay_after_error_reply().during(|_| {
         sleep(life / 2);
         if saves {
             primary.connect()?.ask("BGSAVE")?;
@@ -113,5 +103,5 @@ fn count_for(primary: &mut Server, life: Duration, saves: bool) -> Result<u64> {
         primary.process.kill();
         Ok(())
     })?;
-    Ok(last)
+    Ok(history.counter("count"))
 }

@@ -17,7 +17,8 @@ const SHORT_CONNECTIONS: u32 = 20_000;
 /// By how much a process may grow after the first round of those.
 const MAX_GROWTH: u64 = 8 << 20;
 
-struct Site {
+/// A deployment, and the `holdfast proxy` in front of it.
+struct ProxiedDeployment {
     deployment: Deployment,
     proxy: Server,
 }
@@ -27,31 +28,31 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     raise_open_files(2 * options.clients as u64 + 200).context("too few files: lower --clients")?;
     for (name, directives) in TOPOLOGIES.iter().filter(|(name, _)| name.contains(&options.only)) {
         println!("\n{name:<34}  proxy MiB  primary MiB  replica MiB    logs  log KiB");
-        let mut site = Site::start(options, directives)?;
-        site.print_memory("no client")?;
-        site.connect_for_each_request(options.rounds).context("short connections")?;
-        site.fail_over_with(options.clients).context("many clients")?;
+        let mut proxied = ProxiedDeployment::start(options, directives)?;
+        proxied.print_memory("no client")?;
+        proxied.connect_for_each_request(options.rounds).context("short connections")?;
+        proxied.fail_over_with(options.clients).context("many clients")?;
     }
     Ok(())
 }
 
-impl Site {
+impl ProxiedDeployment {
     fn start(options: &Options, directives: &str) -> Result<Self> {
         let (clients, port) = (options.clients + 100, ports::reserve());
         let directives = format!("maxclients {clients}\n{directives}");
-        let deployment = Deployment::start(&options.ours, &directives)?;
+        let deployment = Deployment::start_for_measurement(&options.ours, &directives)?;
         let peers = deployment.servers.iter().map(|server| format!("127.0.0.1:{}", server.port));
         let mut command = std::process::Command::new(&options.ours);
         command.args(["proxy", "--deployment", &Vec::from_iter(peers).join(",")]);
         command.args(["--port", &port.to_string(), "--clients", &clients.to_string()]);
         let proxy = ServerOptions::custom(command, port).spawn_in(testkit::TestDir::new())?;
         eventually("the proxy serves", || proxy.query("SET ready 1").map(drop))?;
-        Ok(Site { deployment, proxy })
+        Ok(ProxiedDeployment { deployment, proxy })
     }
 
     /// Returns the resident bytes of the proxy, the primary and a replica.
     fn print_memory(&self, what: &str) -> Result<[u64; 3]> {
-        let (servers, primary) = (&self.deployment.servers, self.deployment.primary()?);
+        let (servers, primary) = (&self.deployment.servers, self.deployment.try_primary()?);
         let resident = [&self.proxy, &servers[primary], &servers[(primary + 1) % servers.len()]]
             .map(Server::resident);
         let mut connection = servers[primary].connect()?;
@@ -91,7 +92,7 @@ impl Site {
         }
         self.print_memory(&format!("{count} clients"))?;
         for round in [2, 3] {
-            let primary = self.deployment.primary()?;
+            let primary = self.deployment.try_primary()?;
             for (number, client) in clients.iter_mut().enumerate() {
                 client.write_all(&requests([format!("INCR count:{number}").as_str()]))?;
                 if number == count / 2 {
@@ -102,7 +103,7 @@ impl Site {
             clients.iter_mut().try_for_each(|client| expect_count(client, round))?;
             let waited = began.elapsed();
             self.deployment.servers[primary].try_restart()?;
-            self.deployment.settle()?;
+            self.deployment.try_settle()?;
             self.print_memory(&format!("after a failover of {waited:.1?}"))?;
         }
         Ok(())

@@ -106,12 +106,9 @@ fn once(group: &mut Group, fault: Fault) -> Result<(Duration, usize)> {
     group.servers[old].query("FLUSHALL")?;
     let sentinels: Vec<_> = group.sentinels.iter().map(Server::address).collect();
     let connect = |address| Connection::with_timeout(REPLY_TIMEOUT, address);
-    let writers = Writers {
-        count: 4,
-        pause: Duration::from_millis(1),
-        reconnect_after: Duration::MAX,
-        connect: &|| sentinel::connect_to_primary(&sentinels, connect),
-    };
+    let writers = Writers::new(|_| sentinel::connect_to_primary(&sentinels, connect))
+        .count(4)
+        .pause(Duration::from_millis(1));
     let (history, (primary, period)) = writers.during(|history| {
         history.wait_for_writes(WRITES)?;
         let began = Instant::now();

@@ -5,13 +5,13 @@
 //! after every step.
 
 mod dataset;
-mod deployment;
 mod release;
+mod setup;
 
 use super::compare::{Content, check_equal};
 use crate::options::Options;
 use anyhow::{Context, Result, ensure};
-use deployment::{Deployment, Kind};
+use setup::{Kind, UpgradeSetup};
 use std::path::Path;
 use std::process::Command;
 use testkit::{CheckReport, ConsistencyCheck};
@@ -46,16 +46,16 @@ fn run_from(old: &Path, options: &Options) -> Result<()> {
         if !name.contains(&options.only) {
             continue;
         }
-        let mut deployment = Deployment::start(kind, old)?;
-        dataset::populate(&deployment)?;
+        let mut setup = UpgradeSetup::start(kind, old)?;
+        dataset::populate(&setup)?;
         if enables_lossless {
-            deployment.enable_lossless(old)?;
+            setup.enable_lossless(old)?;
             // The upgrade step for lossless mode without a deployment.
-            deployment.enable_lossless(&options.ours)?;
+            setup.enable_lossless(&options.ours)?;
         }
-        let before = dataset::read(&deployment)?;
+        let before = dataset::read(&setup)?;
         for (direction, executable) in [("upgrade", &*options.ours), ("rollback", old)] {
-            let row = roll(&mut deployment, executable, &before);
+            let row = roll(&mut setup, executable, &before);
             let row = row.with_context(|| format!("{name} {direction}"))?;
             println!("{name:<18}  {direction:<9}  {row}");
         }
@@ -64,26 +64,26 @@ fn run_from(old: &Path, options: &Options) -> Result<()> {
 }
 
 /// Replaces every process under load, checks the outcome, and returns the results of a table row.
-fn roll(deployment: &mut Deployment, executable: &Path, before: &Content) -> Result<String> {
-    let check = ConsistencyCheck::start(&mut deployment.check_command())?;
-    deployment.wait_for_writes()?;
-    for sentinel in 0..deployment.sentinels.len() {
-        deployment.replace_sentinel(sentinel, executable)?;
-        deployment.suspend_primary_of(0)?;
+fn roll(setup: &mut UpgradeSetup, executable: &Path, before: &Content) -> Result<String> {
+    let check = ConsistencyCheck::start(&mut setup.check_command())?;
+    setup.wait_for_writes()?;
+    for sentinel in 0..setup.sentinels.len() {
+        setup.replace_sentinel(sentinel, executable)?;
+        setup.suspend_primary_of(0)?;
     }
-    let shards = deployment.wait_until_healthy()?;
+    let shards = setup.wait_until_healthy()?;
     let mut full_resyncs = 0;
     let replicas = shards.iter().flat_map(|shard| shard.replicas.iter().copied());
     for server in replicas.chain(shards.iter().map(|shard| shard.primary)) {
-        deployment.fail_over(server)?;
-        full_resyncs += deployment.replace_server(server, executable)?;
-        deployment.suspend_primary_of(server)?;
+        setup.fail_over(server)?;
+        full_resyncs += setup.replace_server(server, executable)?;
+        setup.suspend_primary_of(server)?;
     }
-    deployment.check_executables(executable)?;
+    setup.check_executables(executable)?;
 
     let report = check.stop()?;
     ensure!(report.is_success && report.lost == 0, "holdfast check: {report:?}");
-    check_equal(before, &dataset::read(deployment)?)?;
+    check_equal(before, &dataset::read(setup)?)?;
     let CheckReport { writes, lost, errors, gap: outage, .. } = report;
     let keys = before.len();
     Ok(format!(

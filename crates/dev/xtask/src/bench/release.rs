@@ -39,11 +39,11 @@ impl Entry {
     }
 
     fn port(self, deployment: &Deployment) -> Result<u16> {
-        let primary = deployment.primary()?;
+        let primary = deployment.try_primary()?;
         Ok(match self {
             Entry::Direct => deployment.servers[primary].port,
-            Entry::OwnProxy => deployment.proxy_port(primary),
-            Entry::ReplicaProxy => deployment.proxy_port((primary + 1) % deployment.servers.len()),
+            Entry::OwnProxy => deployment.proxy(primary),
+            Entry::ReplicaProxy => deployment.proxy(primary + 1),
         })
     }
 }
@@ -87,7 +87,8 @@ fn ratios(
 ) -> Result<Vec<f64>> {
     let value = batch::value(shape.size);
     let start = |executable| -> Result<(Deployment, Load)> {
-        let deployment = cores::on_server_core(|| Deployment::start(executable, directives))?;
+        let deployment =
+            cores::on_server_core(|| Deployment::start_for_measurement(executable, directives))?;
         let port = entry.port(&deployment)?;
         eventually("it accepts writes", || Connection::open(port)?.query("SET ready 1"))?;
         let mut load = Load::connect(port, shape.connections, None)?;

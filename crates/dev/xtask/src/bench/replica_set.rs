@@ -73,9 +73,10 @@ impl Side {
     fn holdfast(executable: &Path, policy: &str) -> Result<Self> {
         let directives =
             format!("appendonly yes\nappendfsync {policy}\nauto-aof-rewrite-percentage 0");
-        let deployment = cores::on_server_core(|| Deployment::start(executable, &directives))?;
-        let primary = deployment.primary()?;
-        let proxy_port = deployment.proxy_port((primary + 1) % 3);
+        let deployment =
+            cores::on_server_core(|| Deployment::start_for_measurement(executable, &directives))?;
+        let primary = deployment.try_primary()?;
+        let proxy_port = deployment.proxy(primary + 1);
         Ok(Side { processes: deployment.servers, primary, proxy_port, wait: None })
     }
 

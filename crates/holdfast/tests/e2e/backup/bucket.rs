@@ -1,6 +1,6 @@
 //! An S3 store that is slow, down or careless.
 
-use super::{Site, files};
+use super::{SourceAndTarget, files};
 use crate::support::backup::{at, metric, restore, wait_for_archive};
 use rustix::process::Signal;
 use std::path::PathBuf;
@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use testkit::bucket::{Bucket, LOCATION};
 use testkit::{Outcome, Process, holdfast_command, ports, until, wait_until};
 
-fn start() -> (Site, Arc<Bucket>) {
-    let site = Site::new();
-    let bucket = Bucket::start(site.dir.file("backups")).expect("a store");
-    (site, bucket)
+fn start() -> (SourceAndTarget, Arc<Bucket>) {
+    let pair = SourceAndTarget::new();
+    let bucket = Bucket::start(pair.dir.file("backups")).expect("a store");
+    (pair, bucket)
 }
 
 fn command(bucket: &Bucket, words: &[&str]) -> Command {
@@ -22,38 +22,38 @@ fn command(bucket: &Bucket, words: &[&str]) -> Command {
     command
 }
 
-fn resume(site: &Site, bucket: &Bucket, more: &[&str]) -> Process {
-    let source = at(site.source.port);
+fn resume(pair: &SourceAndTarget, bucket: &Bucket, more: &[&str]) -> Process {
+    let source = at(pair.source.port);
     let words = [&["create", "--follow", &source, LOCATION], more].concat();
     let mut command = command(bucket, &words);
-    command.env("TMPDIR", site.dir.data());
-    site.dir.spawn(command)
+    command.env("TMPDIR", pair.dir.data());
+    pair.dir.spawn(command)
 }
 
-fn follow(site: &Site, bucket: &Bucket, more: &[&str]) -> Process {
-    let mut follower = resume(site, bucket, more);
+fn follow(pair: &SourceAndTarget, bucket: &Bucket, more: &[&str]) -> Process {
+    let mut follower = resume(pair, bucket, more);
     follower.wait_for_log("Saved").expect("a snapshot");
     follower
 }
 
 /// The segments that wait in `TMPDIR`.
-fn spooled(site: &Site) -> Vec<PathBuf> {
-    let mut all = files(&site.dir.data());
+fn spooled(pair: &SourceAndTarget) -> Vec<PathBuf> {
+    let mut all = files(&pair.dir.data());
     all.retain(|file| file.to_string_lossy().contains("holdfast-spool-"));
     all
 }
 
 /// Makes a write during an outage, and kills the command once that write is in `TMPDIR`.
-fn kill_during_outage(site: &Site, bucket: &Bucket, mut follower: Process) {
+fn kill_during_outage(pair: &SourceAndTarget, bucket: &Bucket, mut follower: Process) {
     bucket.is_down.store(true, Relaxed);
-    site.increment();
+    pair.increment();
     follower.wait_for_log("wait in TMPDIR").expect("a waiting segment");
-    site.increment();
+    pair.increment();
     // A segment is written as soon as it is large.
-    let before = spooled(site).len();
+    let before = spooled(pair).len();
     wait_until("a segment after the write's", || {
-        site.source.client().call(&["SET", "large", &"v".repeat(9 << 20)]);
-        spooled(site).len() > before + 4
+        pair.source.client().call(&["SET", "large", &"v".repeat(9 << 20)]);
+        spooled(pair).len() > before + 4
     });
     follower.kill();
     bucket.is_down.store(false, Relaxed);
@@ -61,13 +61,13 @@ fn kill_during_outage(site: &Site, bucket: &Bucket, mut follower: Process) {
 
 #[test]
 fn without_tmpdir_the_writes_wait_in_a_directory_that_outlasts_a_reboot() {
-    let (site, bucket) = start();
-    let mut command = command(&bucket, &["create", "--follow", &at(site.source.port), LOCATION]);
+    let (pair, bucket) = start();
+    let mut command = command(&bucket, &["create", "--follow", &at(pair.source.port), LOCATION]);
     command.env_remove("TMPDIR");
-    let mut follower = site.dir.spawn(command);
+    let mut follower = pair.dir.spawn(command);
     follower.wait_for_log("Saved").expect("a snapshot");
     bucket.is_down.store(true, Relaxed);
-    site.increment();
+    pair.increment();
     // The command keeps the directory open for its lock.
     let spool = until("an open spool", || {
         let open = std::fs::read_dir(format!("/proc/{}/fd", follower.id())).ok()?;
@@ -82,42 +82,42 @@ fn without_tmpdir_the_writes_wait_in_a_directory_that_outlasts_a_reboot() {
 
 #[test]
 fn the_writes_of_an_outage_outlast_a_kill_of_the_command_and_the_loss_of_the_source() {
-    let (mut site, bucket) = start();
-    kill_during_outage(&site, &bucket, follow(&site, &bucket, &[]));
-    site.source.process.kill();
-    resume(&site, &bucket, &[]).wait_for_log("had waited in TMPDIR").expect("an upload");
-    restore(&site.dir, site.target.port, &[], 0);
-    assert_eq!(site.target.client().line("GET count"), "2");
+    let (mut pair, bucket) = start();
+    kill_during_outage(&pair, &bucket, follow(&pair, &bucket, &[]));
+    pair.source.process.kill();
+    resume(&pair, &bucket, &[]).wait_for_log("had waited in TMPDIR").expect("an upload");
+    restore(&pair.dir, pair.target.port, &[], 0);
+    assert_eq!(pair.target.client().line("GET count"), "2");
 }
 
 #[test]
 fn waiting_segments_are_not_added_to_a_log_that_has_gone_on_without_them() {
-    let (site, bucket) = start();
-    kill_during_outage(&site, &bucket, follow(&site, &bucket, &[]));
+    let (pair, bucket) = start();
+    kill_during_outage(&pair, &bucket, follow(&pair, &bucket, &[]));
     // This process has another TMPDIR.
-    let mut other = site.resume(&[]);
-    site.increment();
-    site.wait_until_restorable();
+    let mut other = pair.resume(&[]);
+    pair.increment();
+    pair.wait_until_restorable();
     other.kill();
-    let mut follower = resume(&site, &bucket, &[]);
+    let mut follower = resume(&pair, &bucket, &[]);
     follower.wait_for_log("no longer fit the log").expect("a rejection");
-    site.increment();
-    site.wait_until_restorable();
+    pair.increment();
+    pair.wait_until_restorable();
 }
 
 #[test]
 fn the_log_outlasts_an_outage_that_the_backlog_would_not() {
-    let ((site, bucket), port) = (start(), ports::reserve());
-    let mut follower = follow(&site, &bucket, &["--metrics", &at(port)]);
+    let ((pair, bucket), port) = (start(), ports::reserve());
+    let mut follower = follow(&pair, &bucket, &["--metrics", &at(port)]);
     assert!(!follower.log().contains("If-None-Match"), "{}", follower.log());
     bucket.is_down.store(true, Relaxed);
-    site.increment();
+    pair.increment();
     follower.wait_for_log("wait in TMPDIR").expect("a waiting segment");
-    let mut client = site.source.client();
+    let mut client = pair.source.client();
     client.ok("CONFIG SET repl-backlog-size 16384");
     for _ in 0..30 {
         client.call(&["SET", "large", &"v".repeat(1 << 20)]);
-        site.increment();
+        pair.increment();
         wait_until("the backup has read it", || {
             client.info("mem_total_replication_buffers").parse::<u64>().expect("a size") < 1 << 19
         });
@@ -126,28 +126,28 @@ fn the_log_outlasts_an_outage_that_the_backlog_would_not() {
     // The first attempt afterwards succeeds without a reply, so the second finds its own file.
     bucket.unanswered_puts.store(1, Relaxed);
     bucket.is_down.store(false, Relaxed);
-    wait_for_archive(&site.dir);
+    wait_for_archive(&pair.dir);
     assert!(!follower.log().contains("gap"), "{}", follower.log());
-    site.assert_restorable();
+    pair.assert_restorable();
 }
 
 #[test]
 fn a_stop_during_an_outage_waits_for_the_upload_unless_it_is_repeated() {
-    let (site, bucket) = start();
+    let (pair, bucket) = start();
     let stop_during_outage = |follower: &mut Process| {
         bucket.is_down.store(true, Relaxed);
-        site.increment();
+        pair.increment();
         follower.wait_for_log("wait in TMPDIR").expect("a waiting segment");
         follower.signal(Signal::TERM);
         follower.wait_for_log("A second signal leaves them in TMPDIR").expect("a postponed stop");
     };
-    let mut follower = follow(&site, &bucket, &[]);
+    let mut follower = follow(&pair, &bucket, &[]);
     stop_during_outage(&mut follower);
     bucket.is_down.store(false, Relaxed);
     assert!(follower.wait().success());
-    site.assert_restorable();
+    pair.assert_restorable();
 
-    let mut follower = follow(&site, &bucket, &["--snapshot-every", "1s"]);
+    let mut follower = follow(&pair, &bucket, &["--snapshot-every", "1s"]);
     stop_during_outage(&mut follower);
     follower.signal(Signal::TERM);
     assert_eq!(follower.wait().code(), Some(1));
@@ -155,13 +155,13 @@ fn a_stop_during_an_outage_waits_for_the_upload_unless_it_is_repeated() {
 
 #[test]
 fn a_restore_reads_ahead_and_outlasts_throttling() {
-    let (site, bucket) = start();
-    let mut follower = follow(&site, &bucket, &[]);
+    let (pair, bucket) = start();
+    let mut follower = follow(&pair, &bucket, &[]);
     wait_until("many segments", || {
-        site.increment();
-        files(&site.dir.file("backups/log")).len() > 12
+        pair.increment();
+        files(&pair.dir.file("backups/log")).len() > 12
     });
-    wait_for_archive(&site.dir);
+    wait_for_archive(&pair.dir);
     follower.kill();
     // The second segment arrives only after a request for the tenth.
     let (has_read_ahead, has_throttled) = (AtomicBool::new(false), AtomicBool::new(false));
@@ -175,9 +175,9 @@ fn a_restore_reads_ahead_and_outlasts_throttling() {
         _ => {}
     };
     bucket.hook.get_or_init(|| Box::new(hook));
-    let words = ["restore", LOCATION, &at(site.target.port)];
+    let words = ["restore", LOCATION, &at(pair.target.port)];
     Outcome::of(&mut command(&bucket, &words)).assert_code(0);
-    let [expected, restored] = site.counts();
+    let [expected, restored] = pair.counts();
     assert_eq!(restored, expected);
     bucket.is_down.store(true, Relaxed);
     Outcome::of(&mut command(&bucket, &["list", LOCATION])).assert_code(1);
@@ -185,7 +185,7 @@ fn a_restore_reads_ahead_and_outlasts_throttling() {
 
 #[test]
 fn a_store_that_ignores_conditional_writes_is_reported() {
-    let (site, bucket) = start();
+    let (pair, bucket) = start();
     bucket.overwrites.store(true, Relaxed);
-    assert!(follow(&site, &bucket, &[]).log().contains("the store ignores If-None-Match"));
+    assert!(follow(&pair, &bucket, &[]).log().contains("the store ignores If-None-Match"));
 }

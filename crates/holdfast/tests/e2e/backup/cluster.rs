@@ -1,6 +1,6 @@
 //! Backups of clusters: behind a load balancer, with several databases, and after a FLUSHALL.
 
-use super::Site;
+use super::SourceAndTarget;
 use crate::support::backup::{at, backup, contents, follow, follow_command, location, populate};
 use crate::support::backup::{restore, wait_for_archive};
 use crate::support::cluster::Up;
@@ -61,52 +61,52 @@ fn a_write_to_a_migrated_slot_of_a_new_shard_keeps_its_database() {
 
 #[test]
 fn a_write_after_the_first_snapshot_keeps_a_database_that_was_selected_before() {
-    let site = Site::new();
-    site.follow(&[]).kill();
-    let mut client = site.source.client();
+    let pair = SourceAndTarget::new();
+    pair.follow(&[]).kill();
+    let mut client = pair.source.client();
     client.lines(&["SELECT 3", "SET count 1"]);
     let dir = TestDir::new();
-    let _follower = follow(site.source.port, &dir, &[]);
+    let _follower = follow(pair.source.port, &dir, &[]);
     client.integer("INCR count");
     wait_for_archive(&dir);
-    restore(&dir, site.target.port, &[], 0);
+    restore(&dir, pair.target.port, &[], 0);
     assert_eq!(
-        site.target.client().lines(&["DBSIZE", "SELECT 3", "GET count"]),
+        pair.target.client().lines(&["DBSIZE", "SELECT 3", "GET count"]),
         [":0", "+OK", "2"]
     );
 }
 
 #[test]
 fn each_flush_that_is_read_from_the_backlog_can_be_undone() {
-    let site = Site::new();
-    site.follow(&[]).kill();
+    let pair = SourceAndTarget::new();
+    pair.follow(&[]).kill();
     let lines = "SET a 1;SELECT 1;SET b 1;FLUSHDB;SELECT 0;SET c 1;FLUSHALL;\
                  SET d 1;MULTI;SET e 1;FLUSHDB;EXEC";
-    site.source.client().lines(&lines.split(';').collect::<Vec<_>>());
-    let _follower = site.resume(&[]);
-    wait_for_archive(&site.dir);
+    pair.source.client().lines(&lines.split(';').collect::<Vec<_>>());
+    let _follower = pair.resume(&[]);
+    wait_for_archive(&pair.dir);
     let keys = |time: &String| {
-        restore(&site.dir, site.target.port, &["--time", time], 0);
-        site.target.client().line("MGET a c d e").replace("(null)", "-")
+        restore(&pair.dir, pair.target.port, &["--time", time], 0);
+        pair.target.client().line("MGET a c d e").replace("(null)", "-")
     };
-    let restored: Vec<String> = site.undo_times().iter().map(keys).collect();
+    let restored: Vec<String> = pair.undo_times().iter().map(keys).collect();
     assert_eq!(restored, ["[1 - - -]", "[1 1 - -]", "[- - 1 -]"]);
 }
 
 #[test]
 fn a_flushall_of_a_cluster_that_is_read_from_the_backlogs_can_be_undone() {
-    let (cluster, site) = (Up::with_node_timeout(30_000), Site::new());
+    let (cluster, pair) = (Up::with_node_timeout(30_000), SourceAndTarget::new());
     let proxy = cluster.port + 500;
-    follow(cluster.port, &site.dir, &[]).kill();
+    follow(cluster.port, &pair.dir, &[]).kill();
     populate(proxy);
     let before = contents(proxy);
     (cluster.port..cluster.port + 3).for_each(|port| Client::connect(port).ok("FLUSHALL"));
-    let _follower = site.dir.spawn(follow_command(cluster.port, &site.dir, &[]));
-    wait_for_archive(&site.dir);
-    let times = site.undo_times();
+    let _follower = pair.dir.spawn(follow_command(cluster.port, &pair.dir, &[]));
+    wait_for_archive(&pair.dir);
+    let times = pair.undo_times();
     assert_eq!(times.len(), 3);
     for time in &times {
-        restore(&site.dir, site.target.port, &["--time", time], 0);
-        assert_eq!(contents(site.target.port), before);
+        restore(&pair.dir, pair.target.port, &["--time", time], 0);
+        assert_eq!(contents(pair.target.port), before);
     }
 }

@@ -1,6 +1,6 @@
 //! Encrypted backups.
 
-use super::{Site, files};
+use super::{SourceAndTarget, files};
 use crate::support::backup::{at, backup, contents, location, populate, restore, wait_for_archive};
 use std::fs;
 use testkit::{Server, TestDir, wait_until};
@@ -24,15 +24,15 @@ fn key_file(dir: &TestDir, name: &str, keys: &[&str]) -> String {
 
 #[test]
 fn a_restore_needs_the_secret_key_and_changes_nothing_without_it() {
-    let (site, plaintext) = (Site::new(), "a-value-that-is-not-to-be-seen");
-    let (location, source) = (&location(&site.dir), &at(site.source.port));
-    let [right, wrong] = [OLD, NEW].map(|[public, secret]| key_file(&site.dir, public, &[secret]));
-    let recipients = key_file(&site.dir, "recipients", &[OLD[0]]);
-    let follower = site.follow(&["--recipients-file", &recipients]);
-    site.source.client().lines(&["FLUSHDB", &format!("SET count {plaintext}")]);
-    wait_for_archive(&site.dir);
+    let (pair, plaintext) = (SourceAndTarget::new(), "a-value-that-is-not-to-be-seen");
+    let (location, source) = (&location(&pair.dir), &at(pair.source.port));
+    let [right, wrong] = [OLD, NEW].map(|[public, secret]| key_file(&pair.dir, public, &[secret]));
+    let recipients = key_file(&pair.dir, "recipients", &[OLD[0]]);
+    let follower = pair.follow(&["--recipients-file", &recipients]);
+    pair.source.client().lines(&["FLUSHDB", &format!("SET count {plaintext}")]);
+    wait_for_archive(&pair.dir);
     drop(follower);
-    for file in files(&site.dir.file("backups")) {
+    for file in files(&pair.dir.file("backups")) {
         let mut gunzip = std::process::Command::new("gzip");
         let bytes = gunzip.arg("-dcf").arg(&file).output().expect("gzip").stdout;
         let text = String::from_utf8_lossy(&bytes);
@@ -41,22 +41,22 @@ fn a_restore_needs_the_secret_key_and_changes_nothing_without_it() {
             "{file:?}"
         );
     }
-    assert_eq!(site.undo_times().len(), 1);
+    assert_eq!(pair.undo_times().len(), 1);
     assert!(backup(&["verify", location], 0).contains("Only checksums were checked"));
     assert!(backup(&["verify", "--identity", &right, location], 0).contains("ok, 2 writes"));
     backup(&["verify", "--identity", &wrong, location], 1);
 
-    site.target.client().ok("SET count kept");
+    pair.target.client().ok("SET count kept");
     for (options, error) in [
         (&[][..], format!("Add --identity with the secret key of {}", OLD[0])),
         (&["--identity", &wrong], format!("It is encrypted to {}", OLD[0])),
         (&["--identity", &recipients], "line 3: this is a public key".into()),
     ] {
-        assert!(restore(&site.dir, site.target.port, options, 1).contains(&error), "{error}");
-        assert_eq!(site.counts()[1], "kept");
+        assert!(restore(&pair.dir, pair.target.port, options, 1).contains(&error), "{error}");
+        assert_eq!(pair.counts()[1], "kept");
     }
-    restore(&site.dir, site.target.port, &["--identity", &right], 0);
-    assert_eq!(site.counts()[1], plaintext);
+    restore(&pair.dir, pair.target.port, &["--identity", &right], 0);
+    assert_eq!(pair.counts()[1], plaintext);
     assert!(backup(&["create", source, location], 1).contains("has encrypted backups"));
     let refusal = backup(&["create", "--recipient", OLD[1], source, location], 1);
     assert!(refusal.contains("this is a secret key") && !refusal.contains(OLD[1]), "{refusal}");
@@ -64,25 +64,25 @@ fn a_restore_needs_the_secret_key_and_changes_nothing_without_it() {
 
 #[test]
 fn keys_are_introduced_and_rotated_without_a_gap_and_old_files_expire() {
-    let site = Site::new();
-    let location = &location(&site.dir);
-    let both = key_file(&site.dir, "both", &[OLD[1], NEW[1]]);
+    let pair = SourceAndTarget::new();
+    let location = &location(&pair.dir);
+    let both = key_file(&pair.dir, "both", &[OLD[1], NEW[1]]);
     for options in [&[][..], &["--recipient", OLD[0]], &["--recipient", NEW[0]]] {
-        site.increment();
-        let follower = site.follow(options);
+        pair.increment();
+        let follower = pair.follow(options);
         assert!(!follower.log().contains("gap"), "{}", follower.log());
     }
     let list = backup(&["verify", "--identity", &both, location], 0);
     let first = list.split(' ').next().expect("an ID");
-    let new = key_file(&site.dir, "new", &[NEW[1]]);
-    let refusal = restore(&site.dir, site.target.port, &["--backup", first, "--identity", &new], 1);
+    let new = key_file(&pair.dir, "new", &[NEW[1]]);
+    let refusal = restore(&pair.dir, pair.target.port, &["--backup", first, "--identity", &new], 1);
     assert!(refusal.contains(OLD[0]), "{refusal}");
     for options in [&["--backup", first, "--identity", &both][..], &["--identity", &new]] {
-        restore(&site.dir, site.target.port, options, 0);
-        assert_eq!(site.counts(), ["3", "3"]);
+        restore(&pair.dir, pair.target.port, options, 0);
+        assert_eq!(pair.counts(), ["3", "3"]);
     }
-    let old_files = files(&site.dir.file("backups/snapshots"));
-    let _follower = site.follow(&["--recipient", NEW[0], "--snapshot-every", "1s", "--keep", "1s"]);
+    let old_files = files(&pair.dir.file("backups/snapshots"));
+    let _follower = pair.follow(&["--recipient", NEW[0], "--snapshot-every", "1s", "--keep", "1s"]);
     wait_until("the old files are deleted", || old_files.iter().all(|file| !file.exists()));
 }
 

@@ -1,6 +1,6 @@
 //! `holdfast backup rehearse`.
 
-use super::{Site, files};
+use super::{SourceAndTarget, files};
 use crate::support::backup::{at, backup, follow, location, metric, populate, wait_for_archive};
 use crate::support::cluster::Up;
 use crate::support::metrics;
@@ -46,31 +46,31 @@ fn replace_in_log(dir: &TestDir, from: &str, to: &str) {
 
 #[test]
 fn a_rehearsal_finds_a_log_that_is_intact_but_wrong() {
-    let (site, port) = (Site::new(), ports::reserve());
-    let mut client = site.source.client();
+    let (pair, port) = (SourceAndTarget::new(), ports::reserve());
+    let mut client = pair.source.client();
     client.lines(&[
         "REPLAY RESTORE",
         "SELECT 9",
         "SET expired 1 PXAT 5",
         "SETRANGE large 9000000 v",
     ]);
-    let mut follower = site.follow(&[]);
+    let mut follower = pair.follow(&[]);
     client.lines(&["SET between right", "APPEND large w", "PFADD visitors a", "PFCOUNT visitors"]);
-    wait_for_archive(&site.dir);
+    wait_for_archive(&pair.dir);
     follower.kill();
-    follower = site.follow(&["--snapshot-every", "1s"]);
+    follower = pair.follow(&["--snapshot-every", "1s"]);
     follower.kill();
-    let _follower = site.resume(&["--metrics", &at(port)]);
+    let _follower = pair.resume(&["--metrics", &at(port)]);
     client.lines(&["SET after-1 v", "SET after-2 v"]);
-    wait_for_archive(&site.dir);
-    assert_eq!(rehearse(&site.dir, &["--record"], 0), results([true; 3]));
+    wait_for_archive(&pair.dir);
+    assert_eq!(rehearse(&pair.dir, &["--record"], 0), results([true; 3]));
 
-    let words = ["rehearse", "--record", "--json", "--identity", "missing", &location(&site.dir)];
+    let words = ["rehearse", "--record", "--json", "--identity", "missing", &location(&pair.dir)];
     assert!(backup(&words, 1).contains("\"ok\": false"));
-    replace_in_log(&site.dir, "right", "wrong");
-    assert_eq!(rehearse(&site.dir, &["--record"], 1), results([true, true, false]));
-    replace_in_log(&site.dir, "after-2", "after-1");
-    let output = backup(&["rehearse", "--record", &location(&site.dir)], 1);
+    replace_in_log(&pair.dir, "right", "wrong");
+    assert_eq!(rehearse(&pair.dir, &["--record"], 1), results([true, true, false]));
+    replace_in_log(&pair.dir, "after-2", "after-1");
+    let output = backup(&["rehearse", "--record", &location(&pair.dir)], 1);
     assert!(
         output.contains("the source had 6") && output.contains("'between' in database 9"),
         "{output}"
@@ -83,7 +83,7 @@ fn a_rehearsal_finds_a_log_that_is_intact_but_wrong() {
     };
     wait_for_failures(3);
     assert!(metric(port, "holdfast_backup_rehearsal_duration_seconds") > 0.0);
-    fs::write(site.dir.file("backups/checks/rehearsal.json"), "{").expect("a record");
+    fs::write(pair.dir.file("backups/checks/rehearsal.json"), "{").expect("a record");
     wait_for_failures(1);
 }
 
@@ -109,12 +109,12 @@ fn a_cluster_that_is_written_and_resharded_passes() {
 
 #[test]
 fn the_temporary_server_ends_with_a_rehearsal_that_is_killed() {
-    let site = Site::new();
-    crate::support::backup::fill(site.source.port, "key:", 200_000);
-    backup(&["create", &at(site.source.port), &location(&site.dir)], 0);
-    let mut command = holdfast_command(&["backup", "rehearse", &location(&site.dir)]);
-    command.env("TMPDIR", site.dir.file(""));
-    let mut rehearsal = site.dir.spawn(command);
+    let pair = SourceAndTarget::new();
+    crate::support::backup::fill(pair.source.port, "key:", 200_000);
+    backup(&["create", &at(pair.source.port), &location(&pair.dir)], 0);
+    let mut command = holdfast_command(&["backup", "rehearse", &location(&pair.dir)]);
+    command.env("TMPDIR", pair.dir.file(""));
+    let mut rehearsal = pair.dir.spawn(command);
     let children = format!("/proc/{0}/task/{0}/children", rehearsal.id());
     let is_server = |pid: &String| {
         fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|words| words.ends_with(b"server\0-\0"))

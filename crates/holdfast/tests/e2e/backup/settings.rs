@@ -1,29 +1,29 @@
 //! What a restore says about users, flushes, gaps and expired keys, and how it restores users.
 
-use super::{Site, files};
+use super::{SourceAndTarget, files};
 use crate::support::backup::{at, backup, location, restore, wait_for_archive};
 
 #[test]
 fn users_are_restored_on_request_and_never_replace_those_of_the_target() {
-    let site = Site::new();
-    let (mut source, mut target) = (site.source.client(), site.target.client());
+    let pair = SourceAndTarget::new();
+    let (mut source, mut target) = (pair.source.client(), pair.target.client());
     source.lines(&[
         "ACL SETUSER app on >secret ~app:* +get (~other:* +set)",
         "ACL SETUSER both on >old",
     ]);
     target.lines(&["ACL SETUSER both on >new", "ACL SETUSER limited on >pw ~* +@all -acl"]);
-    backup(&["create", &at(site.source.port), &location(&site.dir)], 0);
+    backup(&["create", &at(pair.source.port), &location(&pair.dir)], 0);
     assert!(
-        restore(&site.dir, site.target.port, &[], 0)
+        restore(&pair.dir, pair.target.port, &[], 0)
             .contains("omits 3 users, unless you add --users")
     );
     assert_eq!(target.line("ACL GETUSER app"), "(null)");
 
     target.ok("SET count kept");
     let limited = ["--users", "--user", "limited", "--pass", "pw"];
-    assert!(restore(&site.dir, site.target.port, &limited, 1).contains("Nothing was changed"));
-    assert_eq!(site.counts()[1], "kept");
-    let output = restore(&site.dir, site.target.port, &["--users"], 0);
+    assert!(restore(&pair.dir, pair.target.port, &limited, 1).contains("Nothing was changed"));
+    assert_eq!(pair.counts()[1], "kept");
+    let output = restore(&pair.dir, pair.target.port, &["--users"], 0);
     assert!(output.contains("keeps its own user both, user default"), "{output}");
     assert_eq!(target.line("ACL GETUSER app"), source.line("ACL GETUSER app"));
     target.ok("AUTH both new");
@@ -31,19 +31,19 @@ fn users_are_restored_on_request_and_never_replace_those_of_the_target() {
 
 #[test]
 fn a_backup_whose_user_may_not_list_the_users_says_so() {
-    let site = Site::new();
-    site.source.client().ok("ACL SETUSER old on >pw +ping +info +dbsize +sync +psync +replconf");
-    let (source, location) = (at(site.source.port), location(&site.dir));
+    let pair = SourceAndTarget::new();
+    pair.source.client().ok("ACL SETUSER old on >pw +ping +info +dbsize +sync +psync +replconf");
+    let (source, location) = (at(pair.source.port), location(&pair.dir));
     let output = backup(&["create", "--user", "old", "--pass", "pw", &source, &location], 0);
     assert!(output.contains("The users were not saved"), "{output}");
-    assert!(restore(&site.dir, site.target.port, &[], 0).contains("The backup has no users"));
-    assert!(restore(&site.dir, site.target.port, &["--users"], 1).contains("lacks its users"));
+    assert!(restore(&pair.dir, pair.target.port, &[], 0).contains("The backup has no users"));
+    assert!(restore(&pair.dir, pair.target.port, &["--users"], 1).contains("lacks its users"));
 }
 
 #[test]
 fn the_plan_names_a_flush_and_the_result_counts_expired_keys() {
-    let site = Site::new();
-    let mut client = site.source.client();
+    let pair = SourceAndTarget::new();
+    let mut client = pair.source.client();
     // The source then keeps expired keys.
     client.lines(&[
         "REPLAY RESTORE",
@@ -51,7 +51,7 @@ fn the_plan_names_a_flush_and_the_result_counts_expired_keys() {
         "SET renewed 1 PXAT 5",
         "SET live 1 EX 9999",
     ]);
-    let _follower = site.follow(&[]);
+    let _follower = pair.follow(&[]);
     client.lines(&[
         "PERSIST renewed",
         "SET later-1 1 PXAT 5",
@@ -59,29 +59,29 @@ fn the_plan_names_a_flush_and_the_result_counts_expired_keys() {
         "SELECT 1",
         "FLUSHDB",
     ]);
-    wait_for_archive(&site.dir);
-    let output = restore(&site.dir, site.target.port, &[], 0);
-    let advice = format!("--time '{}' stops before it", site.undo_times()[0]);
+    wait_for_archive(&pair.dir);
+    let output = restore(&pair.dir, pair.target.port, &[], 0);
+    let advice = format!("--time '{}' stops before it", pair.undo_times()[0]);
     assert!(output.contains("replays the FLUSHDB of") && output.contains(&advice), "{output}");
     assert!(output.contains("except 3 keys that had expired"), "{output}");
     for (options, count) in [(&["--match", "later-*"][..], 2), (&["--snapshot-only"], 2)] {
-        let output = restore(&site.dir, site.target.port, options, 0);
+        let output = restore(&pair.dir, pair.target.port, options, 0);
         assert!(output.contains(&format!("except {count} keys that had expired")), "{output}");
     }
 }
 
 #[test]
 fn the_plan_warns_of_a_backup_that_follows_the_loss_of_the_data() {
-    let mut site = Site::new();
-    site.increment();
-    let follower = site.follow(&[]);
-    site.source.restart();
-    site.wait_for_snapshots(&follower, 2);
-    let newest = files(&site.dir.file("backups/manifests")).pop().expect("a manifest");
+    let mut pair = SourceAndTarget::new();
+    pair.increment();
+    let follower = pair.follow(&[]);
+    pair.source.restart();
+    pair.wait_for_snapshots(&follower, 2);
+    let newest = files(&pair.dir.file("backups/manifests")).pop().expect("a manifest");
     let id = newest.file_stem().expect("a name").to_string_lossy();
-    let output = restore(&site.dir, site.target.port, &["--dry-run", "--backup", &id], 0);
+    let output = restore(&pair.dir, pair.target.port, &["--dry-run", "--backup", &id], 0);
     let (_, advice) = output.split_once("follows a gap").expect(&output);
     let time = advice.split('\'').nth(1).expect("a time");
-    assert!(!restore(&site.dir, site.target.port, &["--time", time], 0).contains("gap"));
-    assert_eq!(site.counts(), ["(null)", "1"]);
+    assert!(!restore(&pair.dir, pair.target.port, &["--time", time], 0).contains("gap"));
+    assert_eq!(pair.counts(), ["(null)", "1"]);
 }

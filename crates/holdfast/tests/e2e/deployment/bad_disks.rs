@@ -1,6 +1,5 @@
 //! Files that cannot be written or loaded. The simulator has the faults that need a slow disk.
 
-use super::identity::cut_power;
 use super::{Deployment, expect, query, tool};
 use crate::support::metrics::get;
 use rustix::process::Signal;
@@ -86,7 +85,7 @@ fn a_damaged_aof_is_renamed_only_once_another_copy_is_serving() {
         let mut set = Deployment::start(3, "");
         expect(set.proxy(0), "SET a 1", "OK");
         let damaged = (set.primary() + step) % 3;
-        cut_power(&mut set);
+        set.kill_all();
         let path = damage_aof(&set.servers[damaged], suffix);
         let neighbour = path.with_file_name("other.aof.manifest");
         fs::write(&neighbour, "").expect("it is written");
@@ -121,12 +120,9 @@ fn aof_damage_is_repaired(suffix: &str, is_crash: bool, damage: fn(&str) -> Stri
     set.servers[damaged].dir.wait_for_log("AOF rewrite finished");
     expect(port, "SET in-increment right", "OK");
     if is_crash {
-        cut_power(&mut set);
+        set.kill_all();
     } else {
-        set.servers.iter().for_each(|server| server.process.signal(Signal::TERM));
-        for server in &mut set.servers {
-            assert!(server.process.wait().success());
-        }
+        set.stop(&[0, 1, 2]);
     }
     let path = last_aof_file(&set.servers[damaged], suffix);
     let content = fs::read(&path).expect("the file");
@@ -163,7 +159,7 @@ fn a_server_with_a_damaged_state_file_starts_empty_once_the_others_serve() {
         let mut set = Deployment::start(3, topology);
         expect(set.proxy(0), "SET a 1", "OK");
         let damaged = set.primary();
-        cut_power(&mut set);
+        set.kill_all();
         let server = &mut set.servers[damaged];
         let state = format!("lossless-{}.conf", server.port);
         let name = if is_nodes_conf { "nodes.conf" } else { &state };

@@ -4,7 +4,7 @@
 //! The tests start from [`BASE`] and [`CLUSTER`]. With `DECLARATION_PAIRS=all`, they run every
 //! pair.
 
-use super::{PASSWORD, PROXY, expect, query};
+use super::{Deployment, PASSWORD, PROXY_OFFSET, expect, query};
 use rustix::process::Signal;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,7 +12,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::thread;
-use testkit::{Program, Server, ServerOptions, TestDir, ports, until};
+use testkit::deployment::check_settled;
+use testkit::{Server, TIMEOUT, TestDir, retry, until};
 
 const KEYS: usize = 300;
 
@@ -61,116 +62,121 @@ enum Restart {
     Full,
 }
 
-/// Servers by their offset from the first port.
-struct Site {
-    first: u16,
-    servers: BTreeMap<u16, Server>,
+impl Declaration {
+    fn directives(self, first_port: u16) -> String {
+        let Declaration { name, is_cluster, shards, replicas, peers, persistence } = self;
+        let peers = peers.iter().map(|peer| format!("127.0.0.1:{}", first_port + peer));
+        format!(
+            "deployment-name {name}\ndeployment-peers {}\ncluster-enabled {}\n\
+             deployment-shards {shards}\ndeployment-replicas {replicas}\n{persistence}\n\
+             requirepass {PASSWORD}",
+            Vec::from_iter(peers).join(" "),
+            if is_cluster { "yes" } else { "no" }
+        )
+    }
 }
 
-impl Site {
-    fn populated(declaration: Declaration) -> Self {
-        let mut site = Site { first: ports::reserve_range(10), servers: BTreeMap::new() };
-        for &number in declaration.peers {
-            assert!(site.start(number, declaration));
-        }
-        site.settle(declaration);
-        let pairs: Vec<String> = (0..KEYS).map(|number| format!("key:{number} {number}")).collect();
-        expect(site.proxy(declaration), &format!("MSET {}", pairs.join(" ")), "OK");
-        site
+fn populated(declaration: Declaration) -> Deployment {
+    // Each server gets its declaration when it starts.
+    let mut set = Deployment::declare(0, "");
+    for &number in declaration.peers {
+        assert!(start(&mut set, number, declaration));
     }
+    set.settle();
+    let pairs: Vec<String> = (0..KEYS).map(|number| format!("key:{number} {number}")).collect();
+    expect(proxy(&set, declaration), &format!("MSET {}", pairs.join(" ")), "OK");
+    set
+}
 
-    fn proxy(&self, declaration: Declaration) -> u16 {
-        self.first + declaration.peers[0] + PROXY
-    }
+fn proxy(set: &Deployment, declaration: Declaration) -> u16 {
+    set.first + declaration.peers[0] + PROXY_OFFSET
+}
 
-    /// Starts a server in its directory. Returns false if it refuses, which must change no file.
-    fn start(&mut self, number: u16, declaration: Declaration) -> bool {
-        let Declaration { name, is_cluster, shards, replicas, peers, persistence } = declaration;
-        let peers: Vec<String> =
-            peers.iter().map(|peer| format!("127.0.0.1:{}", self.first + peer)).collect();
-        let (port, cluster) = (self.first + number, if is_cluster { "yes" } else { "no" });
-        let directives = format!(
-            "deployment-name {name}\ndeployment-peers {}\ncluster-enabled {cluster}\n\
-             deployment-shards {shards}\ndeployment-replicas {replicas}\n{persistence}\n\
-             requirepass {PASSWORD}\nproxy-port {}",
-            peers.join(" "),
-            port + PROXY
-        );
-        let dir = self.servers.remove(&number).map_or_else(TestDir::new, Server::into_dir);
-        let before = files(&dir.data());
-        let options = ServerOptions::new(Program::Holdfast).port(port).config(&directives);
-        let mut server = options.spawn_in(dir).expect("a process");
-        let has_started =
-            until("the start or the refusal", || match server.process.exit_status() {
-                Some(_) => Some(false),
-                None => query(port, "PING").is_ok().then_some(true),
-            });
-        if !has_started {
-            assert!(server.dir.log().contains("Nothing was changed"), "{}", server.dir.log());
-            assert!(files(&server.dir.data()) == before, "a refused start has changed a file");
-        }
-        self.servers.insert(number, server);
-        has_started
-    }
+/// The index of the server with this offset from the first port, if it was ever started.
+fn index_of(set: &Deployment, number: u16) -> Option<usize> {
+    set.servers.iter().position(|server| server.port == set.first + number)
+}
 
-    fn stop(&mut self, numbers: &[u16]) {
-        let is_named = |(number, _): &(&u16, &mut Server)| numbers.contains(number);
-        let named = self.servers.iter_mut().filter(is_named).map(|(_, server)| server);
-        let running: Vec<&mut Server> =
-            named.filter(|server| server.process.is_running()).collect();
-        for server in &running {
-            server.process.signal(Signal::TERM);
-        }
-        for server in running {
-            server.process.wait();
-        }
+/// Starts a server in its directory. Returns false if it refuses, which must change no file.
+fn start(set: &mut Deployment, number: u16, declaration: Declaration) -> bool {
+    let port = set.first + number;
+    let former = index_of(set, number).map(|index| set.servers.remove(index));
+    let dir = former.map_or_else(TestDir::new, Server::into_dir);
+    let before = files(&dir.data());
+    set.directives = declaration.directives(set.first);
+    let mut server = set.options(port, "").spawn_in(dir).expect("a process");
+    let has_started = until("the start or the refusal", || match server.process.exit_status() {
+        Some(_) => Some(false),
+        None => query(port, "PING").is_ok().then_some(true),
+    });
+    if !has_started {
+        assert!(server.dir.log().contains("Nothing was changed"), "{}", server.dir.log());
+        assert!(files(&server.dir.data()) == before, "a refused start has changed a file");
     }
+    set.servers.push(server);
+    has_started
+}
 
-    fn settle(&self, declaration: Declaration) {
-        for number in declaration.peers {
-            expect(self.first + number, "INFO deployment", "deployment_ready:1");
-            expect(self.first + number, "INFO deployment", "deployment_state:ok");
-        }
-    }
+/// The index of the server with this offset from the first port, if it runs.
+fn running(set: &Deployment, number: u16) -> Option<usize> {
+    index_of(set, number).filter(|index| set.servers[*index].process.is_running())
+}
 
-    /// Gives all servers the declaration. Returns false if one refuses it.
-    fn apply(&mut self, old: Declaration, new: Declaration, restart: Restart) -> bool {
-        if restart == Restart::Full {
-            self.stop(old.peers);
-        }
-        for &number in new.peers.iter().filter(|number| !old.peers.contains(number)) {
-            assert!(self.start(number, new));
-        }
-        let mut is_accepted = true;
-        // The servers that are to leave come last, since they need not become ready.
-        let mut order = old.peers.to_vec();
-        order.sort_by_key(|number| (!new.peers.contains(number), Reverse(*number)));
-        for number in order {
-            self.stop(&[number]);
-            is_accepted &= self.start(number, new);
-            if restart == Restart::Rolling && !is_accepted {
-                break;
-            } else if restart == Restart::Rolling && new.peers.contains(&number) {
-                expect(self.first + number, "INFO deployment", "deployment_ready:1");
-            }
-        }
-        is_accepted
+fn stop(set: &mut Deployment, numbers: &[u16]) {
+    let indexes = Vec::from_iter(numbers.iter().filter_map(|number| running(set, *number)));
+    set.signal(&indexes, Signal::TERM);
+    for index in indexes {
+        set.servers[index].process.wait();
     }
+}
 
-    /// Removes the servers that the declaration does not name, and reads every key.
-    fn verify(&mut self, declaration: Declaration) {
-        self.servers.retain(|number, _| declaration.peers.contains(number));
-        for &number in declaration.peers {
-            if !self.servers[&number].process.is_running() {
-                assert!(self.start(number, declaration));
-            }
-        }
-        self.settle(declaration);
-        let keys: Vec<String> = (0..KEYS).map(|number| format!("key:{number}")).collect();
-        let values: Vec<String> = (0..KEYS).map(|number| number.to_string()).collect();
-        let expected = format!("[{}]", values.join(" "));
-        expect(self.proxy(declaration), &format!("MGET {}", keys.join(" ")), &expected);
+/// Waits for the declared servers, while those that are to leave may still run.
+fn settle_peers(set: &Deployment, declaration: Declaration) {
+    for number in declaration.peers {
+        retry("a declared server settles", TIMEOUT, || {
+            check_settled(&query(set.first + number, "INFO deployment")?)
+        });
     }
+}
+
+/// Gives all servers the declaration. Returns false if one refuses it.
+fn apply(set: &mut Deployment, old: Declaration, new: Declaration, restart: Restart) -> bool {
+    if restart == Restart::Full {
+        stop(set, old.peers);
+    }
+    for &number in new.peers.iter().filter(|number| !old.peers.contains(number)) {
+        assert!(start(set, number, new));
+    }
+    let mut is_accepted = true;
+    // The servers that are to leave come last, since they need not become ready.
+    let mut order = old.peers.to_vec();
+    order.sort_by_key(|number| (!new.peers.contains(number), Reverse(*number)));
+    for number in order {
+        stop(set, &[number]);
+        is_accepted &= start(set, number, new);
+        if restart == Restart::Rolling && !is_accepted {
+            break;
+        } else if restart == Restart::Rolling && new.peers.contains(&number) {
+            expect(set.first + number, "INFO deployment", "deployment_ready:1");
+        }
+    }
+    is_accepted
+}
+
+/// Removes the servers that the declaration does not name, and reads every key.
+fn verify(set: &mut Deployment, declaration: Declaration) {
+    let first = set.first;
+    set.servers.retain(|server| declaration.peers.contains(&(server.port - first)));
+    for &number in declaration.peers {
+        if running(set, number).is_none() {
+            assert!(start(set, number, declaration));
+        }
+    }
+    set.settle();
+    let keys: Vec<String> = (0..KEYS).map(|number| format!("key:{number}")).collect();
+    let values: Vec<String> = (0..KEYS).map(|number| number.to_string()).collect();
+    let expected = format!("[{}]", values.join(" "));
+    expect(proxy(set, declaration), &format!("MGET {}", keys.join(" ")), &expected);
 }
 
 /// The content of every file in a directory tree, except the locks.
@@ -188,13 +194,13 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 fn change(old: Declaration, new: Declaration, restart: Restart) {
-    let mut site = Site::populated(old);
+    let mut set = populated(old);
     let is_possible = old.name == new.name && old.is_cluster == new.is_cluster;
-    assert_eq!(site.apply(old, new, restart), is_possible);
+    assert_eq!(apply(&mut set, old, new, restart), is_possible);
     if is_possible {
-        site.settle(new);
+        settle_peers(&set, new);
     }
-    site.verify(if is_possible { new } else { old });
+    verify(&mut set, if is_possible { new } else { old });
 }
 
 fn change_each_pair(restart: Restart) {
@@ -240,12 +246,12 @@ fn a_full_restart_keeps_every_key_or_is_refused() {
 #[test]
 fn an_outdated_aof_is_not_loaded_when_it_is_enabled_again() {
     let rdb = Declaration { persistence: RDB, ..BASE };
-    let mut site = Site::populated(BASE);
-    assert!(site.apply(BASE, rdb, Restart::Full));
-    expect(site.proxy(rdb), "SET later yes", "OK");
-    assert!(site.apply(rdb, BASE, Restart::Full));
-    site.verify(BASE);
-    expect(site.proxy(BASE), "GET later", "yes");
+    let mut set = populated(BASE);
+    assert!(apply(&mut set, BASE, rdb, Restart::Full));
+    expect(proxy(&set, rdb), "SET later yes", "OK");
+    assert!(apply(&mut set, rdb, BASE, Restart::Full));
+    verify(&mut set, BASE);
+    expect(proxy(&set, BASE), "GET later", "yes");
 }
 
 #[test]
@@ -253,25 +259,25 @@ fn a_renamed_aof_directory_stops_the_automatic_takeover() {
     let persistence = "appendfsync everysec\nsave \"\"\nappenddirname typo";
     let renamed = Declaration { persistence, ..BASE };
     let original = Declaration { persistence: "appendfsync everysec\nsave \"\"", ..BASE };
-    let mut site = Site::populated(original);
+    let mut set = populated(original);
     for old in [original, renamed] {
-        assert!(site.apply(old, renamed, Restart::Full));
-        expect(site.first, "INFO deployment", "has not found its data files");
+        assert!(apply(&mut set, old, renamed, Restart::Full));
+        expect(set.first, "INFO deployment", "has not found its data files");
     }
-    assert!(site.apply(renamed, original, Restart::Full));
-    site.verify(original);
+    assert!(apply(&mut set, renamed, original, Restart::Full));
+    verify(&mut set, original);
 }
 
 #[test]
 fn an_outdated_file_under_a_former_name_stops_the_automatic_takeover() {
     let former = Declaration { persistence: RDB, ..BASE };
     let current = Declaration { persistence: "appendonly no\ndbfilename new.rdb", ..BASE };
-    let mut site = Site::populated(former);
-    assert!(site.apply(former, current, Restart::Rolling));
-    expect(site.proxy(current), "SET later yes", "OK");
-    assert!(site.apply(current, former, Restart::Full));
-    expect(site.first, "INFO deployment", "has not found its data files");
-    assert!(site.apply(former, current, Restart::Full));
-    site.verify(current);
-    expect(site.proxy(current), "GET later", "yes");
+    let mut set = populated(former);
+    assert!(apply(&mut set, former, current, Restart::Rolling));
+    expect(proxy(&set, current), "SET later yes", "OK");
+    assert!(apply(&mut set, current, former, Restart::Full));
+    expect(set.first, "INFO deployment", "has not found its data files");
+    assert!(apply(&mut set, former, current, Restart::Full));
+    verify(&mut set, current);
+    expect(proxy(&set, current), "GET later", "yes");
 }

@@ -1,17 +1,13 @@
 //! What a deployment guarantees with only a name, peers and a password.
 
 use super::{Deployment, connect, expect, query};
-use rustix::process::Signal;
 use testkit::client::request;
 use testkit::{Outcome, Server, TestDir, holdfast_command, wait_until};
 
-impl Deployment {
-    /// Kills all servers at the same instant, and starts them again.
-    fn crash_all(&mut self) {
-        self.servers.iter().for_each(|server| server.process.signal(Signal::STOP));
-        self.servers.iter_mut().for_each(|server| server.process.kill());
-        self.servers.iter_mut().for_each(Server::restart);
-    }
+/// Kills all servers at the same instant, and starts them again.
+fn crash_all(set: &mut Deployment) {
+    set.kill_all();
+    set.servers.iter_mut().for_each(Server::restart);
 }
 
 #[test]
@@ -19,7 +15,7 @@ fn all_servers_resume_with_their_keys_after_a_crash() {
     for directives in ["", "appendfsync everysec"] {
         let mut set = Deployment::start(3, directives);
         expect(set.proxy(0), "SET a 1", "OK");
-        set.crash_all();
+        crash_all(&mut set);
         set.settle();
         set.servers.iter().for_each(|server| expect(server.port, "GET a", "1"));
     }
@@ -29,7 +25,7 @@ fn all_servers_resume_with_their_keys_after_a_crash() {
 fn an_operator_can_decline_the_takeover_after_a_crash() {
     let mut set = Deployment::start(3, "appendfsync everysec\nlossless-auto-takeover no");
     expect(set.proxy(0), "SET a 1", "OK");
-    set.crash_all();
+    crash_all(&mut set);
     expect(set.first, "INFO deployment", "holdfast lossless recover");
     set.configure(&["lossless-auto-takeover", "yes"]);
     set.settle();

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use testkit::client::{requests, show};
 use testkit::connection::Connection;
-use testkit::{Certificates, TestDir, wait_until};
+use testkit::{Certificates, SetOnDrop, TestDir, wait_until};
 
 /// The server that has no data, and whose proxy port the clients use.
 pub(super) const SPARE: usize = 0;
@@ -47,44 +47,45 @@ pub(super) enum Fault {
     Failover,
 }
 
-impl Deployment {
-    /// Replaces the primary, and returns when it is a replica again.
-    pub(super) fn replace_primary(&mut self, fault: Fault) {
-        self.replace_primary_and(fault, || {});
-    }
+/// Replaces the primary, and returns when it is a replica again.
+pub(super) fn replace_primary(set: &mut Deployment, fault: Fault) {
+    replace_primary_and(set, fault, || {});
+}
 
-    /// The same, and calls `before_return` when another server is the primary.
-    pub(super) fn replace_primary_and(&mut self, fault: Fault, before_return: impl FnOnce()) {
-        let old = self.primary();
-        let port = self.servers[old].port;
-        match fault {
-            Fault::Kill => self.servers[old].process.kill(),
-            Fault::Suspend => self.servers[old].process.signal(Signal::STOP),
-            Fault::Terminate => self.servers[old].process.signal(Signal::TERM),
-            Fault::Failover if self.directives.contains(CLUSTER) => {
-                expect(self.servers[self.with_role("replica")[0]].port, "CLUSTER FAILOVER", "OK");
-            }
-            Fault::Failover => expect(port, "FAILOVER", "OK"),
+/// The same, and calls `before_return` when another server is the primary.
+pub(super) fn replace_primary_and(
+    set: &mut Deployment,
+    fault: Fault,
+    before_return: impl FnOnce(),
+) {
+    let old = set.primary();
+    let port = set.servers[old].port;
+    match fault {
+        Fault::Kill => set.servers[old].process.kill(),
+        Fault::Suspend => set.servers[old].process.signal(Signal::STOP),
+        Fault::Terminate => set.servers[old].process.signal(Signal::TERM),
+        Fault::Failover if set.directives.contains(CLUSTER) => {
+            expect(set.servers[set.with_role("replica")[0]].port, "CLUSTER FAILOVER", "OK");
         }
-        wait_until("another primary", || {
-            let mut others = self.servers.iter().filter(|server| server.port != port);
-            others.any(|server| {
-                query(server.port, "INFO deployment")
-                    .is_ok_and(|info| info.contains("role:primary"))
-            })
-        });
-        before_return();
-        match fault {
-            Fault::Kill | Fault::Terminate => {
-                self.servers[old].process.wait();
-                self.servers[old].restart();
-            }
-            Fault::Suspend => self.servers[old].process.signal(Signal::CONT),
-            Fault::Failover => {}
-        }
-        expect(port, "INFO deployment", "deployment_role:replica");
-        self.settle();
+        Fault::Failover => expect(port, "FAILOVER", "OK"),
     }
+    wait_until("another primary", || {
+        let mut others = set.servers.iter().filter(|server| server.port != port);
+        others.any(|server| {
+            query(server.port, "INFO deployment").is_ok_and(|info| info.contains("role:primary"))
+        })
+    });
+    before_return();
+    match fault {
+        Fault::Kill | Fault::Terminate => {
+            set.servers[old].process.wait();
+            set.servers[old].restart();
+        }
+        Fault::Suspend => set.servers[old].process.signal(Signal::CONT),
+        Fault::Failover => {}
+    }
+    expect(port, "INFO deployment", "deployment_role:replica");
+    set.settle();
 }
 
 /// The requests of a round with the number `{n}`, and their replies. `{m}` is the number before it.
@@ -150,18 +151,9 @@ pub(super) fn run_through_failovers(
         let _ending = SetOnDrop(is_ending);
         wait_until("the clients work", || latest.load(Ordering::SeqCst) > 40);
         for fault in faults {
-            set.replace_primary(*fault);
+            replace_primary(set, *fault);
         }
     });
-}
-
-/// Ends the clients also if the test has failed.
-pub(super) struct SetOnDrop<'f>(pub(super) &'f AtomicBool);
-
-impl Drop for SetOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::SeqCst);
-    }
 }
 
 #[test]
@@ -205,7 +197,7 @@ fn such_a_client_keeps_its_user_and_its_transaction() {
     subscriber.line("SUBSCRIBE news");
     let mut anonymous = testkit::client::Client::connect(port);
     assert!(anonymous.line("AUTH app wrong").starts_with("-WRONGPASS"));
-    set.replace_primary(Fault::Failover);
+    replace_primary(&mut set, Fault::Failover);
 
     assert_eq!(watching.lines(&["MULTI", "SET k 7", "EXEC"])[2], "(null)");
     assert_eq!(queueing.lines(&["EXEC", "CLIENT GETNAME", "WAIT 2 0"]), ["[:1]", "worker", ":2"]);
@@ -220,7 +212,7 @@ fn a_caching_client_discards_its_cache_and_is_tracked_again() {
     let mut set = start("lossless-lease 3000", false);
     let mut caching = connect(set.proxy(SPARE));
     caching.lines(&["HELLO 3", "CLIENT TRACKING ON", "SET k first", "GET k"]);
-    set.replace_primary(Fault::Terminate);
+    replace_primary(&mut set, Fault::Terminate);
     caching.send(&requests(["GET k"]));
     let mut discards = 0;
     while caching.replies(1) != ["first"] {
@@ -346,7 +338,7 @@ fn the_state_of_a_connection_continues_or_fails_as_its_client_expects() {
     blocked.send(&requests(["BRPOP jobs 0"]));
     tailing.send(&requests(["XREAD BLOCK 0 STREAMS log $"]));
     expect(set.proxy(SPARE), "INFO clients", "blocked_clients:2");
-    set.replace_primary(Fault::Terminate);
+    replace_primary(&mut set, Fault::Terminate);
 
     assert_eq!(watching.lines(&["MULTI", "SET k 7", "EXEC"])[2], "(null)");
     assert_eq!(queueing.lines(&["EXEC", "CLIENT GETNAME", "WAIT 2 0"]), ["[:1]", "worker", ":2"]);
@@ -365,7 +357,7 @@ fn a_blocked_client_of_a_stopping_primary_gets_no_error() {
         client
     });
     expect(set.proxy(old), "INFO clients", "blocked_clients:2");
-    set.replace_primary(Fault::Terminate);
+    replace_primary(&mut set, Fault::Terminate);
     assert_eq!(clients.map(|mut client| client.rest()), ["", ""]);
 }
 
@@ -376,7 +368,7 @@ fn check_sees_no_error_behind_a_proxy_that_stays_up() {
     let dir = TestDir::new();
     let mut check = dir.spawn(tool(&["check", "--json", "--timeout-ms", "60000", &address]));
     expect(set.proxy(SPARE), "RANDOMKEY", "holdfast:check:");
-    set.replace_primary(Fault::Kill);
+    replace_primary(&mut set, Fault::Kill);
     check.signal(Signal::INT);
     check.wait();
     for field in ["lost", "duplicates", "disconnects", "read_errors", "write_errors"] {

@@ -1,8 +1,8 @@
 //! Copied directories, restored snapshots, and other changes to what a server is known as.
 
+use super::lost_majority::expect_tool;
 use super::mistakes::kept_files;
 use super::{Deployment, TWO_SHARDS, expect, query};
-use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
 use testkit::{Server, TestDir, wait_until};
@@ -18,12 +18,6 @@ fn snapshot(server: &Server) -> TestDir {
     let dir = TestDir::new();
     copy_files(&server.dir, &dir);
     dir
-}
-
-/// Ends all servers before any of them can react to the end of another.
-pub(super) fn cut_power(set: &mut Deployment) {
-    set.servers.iter().for_each(|server| server.process.signal(Signal::STOP));
-    set.servers.iter_mut().for_each(|server| server.process.kill());
 }
 
 fn restore(server: &Server, snapshot: &TestDir) {
@@ -76,7 +70,7 @@ fn a_primary_that_is_restored_from_a_snapshot_takes_the_writes_of_its_replicas()
     let primary = set.primary();
     let files = snapshot(&set.servers[primary]);
     expect(set.proxy(0), "SET late 1", "OK");
-    cut_power(&mut set);
+    set.kill_all();
 
     restore(&set.servers[primary], &files);
     (0..3).for_each(|step| set.servers[(primary + step) % 3].restart());
@@ -92,13 +86,13 @@ fn a_replica_that_starts_after_the_recovery_of_a_restored_primary_keeps_its_writ
     let [replica, spare] = ["replica", "spare"].map(|role| set.with_role(role)[0]);
     let files = snapshot(&set.servers[primary]);
     expect(set.proxy(0), "SET late 1", "OK");
-    cut_power(&mut set);
+    set.kill_all();
 
     restore(&set.servers[primary], &files);
     set.servers[primary].restart();
     set.servers[spare].restart();
     expect(set.servers[primary].port, "INFO replication", "lossless_uncompared:1");
-    let plan = set.expect_tool("lossless recover --yes", primary, "is served by");
+    let plan = expect_tool(&set, "lossless recover --yes", primary, "is served by");
     assert!(plan.contains("if this server's files are from a snapshot"), "{plan}");
     expect(set.proxy(primary), "EXISTS early late", ":1");
     set.servers[replica].restart();

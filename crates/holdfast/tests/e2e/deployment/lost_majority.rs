@@ -19,121 +19,96 @@ fn write_until(port: u16, is_done: impl Fn() -> bool) -> Vec<String> {
     keys.filter(|key| query(port, &format!("SET {key} 1")).is_ok()).take(100).collect()
 }
 
-impl Deployment {
-    /// Kills the other servers so that none reacts to the end of another, and returns them.
-    pub(super) fn kill_all_but(&mut self, survivors: &[usize]) -> Vec<usize> {
-        let others =
-            Vec::from_iter((0..self.servers.len()).filter(|index| !survivors.contains(index)));
-        for index in &others {
-            self.servers[*index].process.signal(Signal::STOP);
-        }
-        for index in &others {
-            self.servers[*index].process.kill();
-        }
-        others
-    }
+/// Runs a tool on a server until its output, which is returned, has this text.
+#[track_caller]
+pub(super) fn expect_tool(set: &Deployment, line: &str, index: usize, text: &str) -> String {
+    let awaited = format!("'{text}' in the output of {line}");
+    retry(&awaited, TIMEOUT, || try_tool(set, line, index, text))
+}
 
-    /// Starts empty servers on the ports of these.
-    fn replace(&mut self, indexes: &[usize]) {
-        for &index in indexes {
-            self.servers[index] = self.options(self.servers[index].port, "").start();
-        }
-    }
+fn try_tool(set: &Deployment, line: &str, index: usize, text: &str) -> anyhow::Result<String> {
+    let line = format!("{line} 127.0.0.1:{}", set.servers[index].port);
+    let output = Outcome::of(&mut tool(&Vec::from_iter(line.split(' ')))).text();
+    ensure!(output.contains(text), "{output}");
+    Ok(output)
+}
 
-    /// Runs a tool on a server until its output, which is returned, has this text.
-    #[track_caller]
-    pub(super) fn expect_tool(&self, line: &str, index: usize, text: &str) -> String {
-        let awaited = format!("'{text}' in the output of {line}");
-        retry(&awaited, TIMEOUT, || self.try_tool(line, index, text))
+/// Runs `holdfast lossless trust` for each running server.
+pub(super) fn trust_all(set: &Deployment) {
+    for server in set.servers.iter().filter(|server| query(server.port, "PING").is_ok()) {
+        trust(server.port, ["default", PASSWORD]);
     }
+}
 
-    fn try_tool(&self, line: &str, index: usize, text: &str) -> anyhow::Result<String> {
-        let line = format!("{line} 127.0.0.1:{}", self.servers[index].port);
-        let output = Outcome::of(&mut tool(&Vec::from_iter(line.split(' ')))).text();
-        ensure!(output.contains(text), "{output}");
-        Ok(output)
-    }
+/// Sends a line that replies with OK to a server that may reach no majority.
+#[track_caller]
+fn trust_and_expect(set: &Deployment, port: u16, line: &str) {
+    retry(line, TIMEOUT, || {
+        trust_all(set);
+        query(port, line)
+    });
+}
 
-    /// Runs `holdfast lossless trust` for each running server.
-    pub(super) fn trust_all(&self) {
-        for server in self.servers.iter().filter(|server| query(server.port, "PING").is_ok()) {
-            trust(server.port, ["default", PASSWORD]);
-        }
-    }
+/// Repeats the runbook's first two steps until the output, which is returned, has this text.
+#[track_caller]
+pub(super) fn recover(set: &Deployment, options: &str, index: usize, text: &str) -> String {
+    expect_trusted_tool(set, &format!("{RECOVER}{options}"), index, text)
+}
 
-    /// Sends a line that replies with OK to a server that may reach no majority.
-    #[track_caller]
-    fn trust_and_expect(&self, port: u16, line: &str) {
-        retry(line, TIMEOUT, || {
-            self.trust_all();
-            query(port, line)
+/// A server may begin to doubt its users at any time, so each attempt first trusts them all.
+#[track_caller]
+fn expect_trusted_tool(set: &Deployment, line: &str, index: usize, text: &str) -> String {
+    retry(&format!("'{text}' in the output of {line}"), TIMEOUT, || {
+        trust_all(set);
+        try_tool(set, line, index, text)
+    })
+}
+
+/// Recovers a replica set while clients write to all running servers, and checks that the
+/// survivor has every write that any of them has acknowledged. Returns the tool's output.
+fn recover_under_writes(set: &Deployment, survivor: usize, options: &str) -> String {
+    let ports =
+        set.servers.iter().map(|server| server.port).filter(|port| query(*port, "PING").is_ok());
+    let ports = Vec::from_iter(ports);
+    let (output, keys) = thread::scope(|scope| {
+        let recovery = scope.spawn(|| recover(set, options, survivor, "is served by"));
+        let write = |port| write_until(port, || recovery.is_finished());
+        let keys = thread::scope(|scope| {
+            let writers = Vec::from_iter(ports.iter().map(|port| scope.spawn(|| write(*port))));
+            Vec::from_iter(writers.into_iter().flat_map(|writer| writer.join().unwrap()))
         });
-    }
+        (recovery.join().unwrap(), keys)
+    });
+    let exists = format!("EXISTS missing {}", keys.join(" "));
+    expect(set.proxy(survivor), &exists, &format!(":{}", keys.len()));
+    output
+}
 
-    /// Repeats the runbook's first two steps until the output, which is returned, has this text.
-    #[track_caller]
-    pub(super) fn recover(&self, options: &str, index: usize, text: &str) -> String {
-        self.expect_trusted_tool(&format!("{RECOVER}{options}"), index, text)
+/// A cluster with a key in each shard, of which two replicas and the spares are left. Returns
+/// the replicas, and the lost servers.
+fn cluster_remnant(spares: u16) -> (Deployment, Vec<usize>, Vec<usize>) {
+    let mut cluster = Deployment::start(6 + spares, CLUSTER);
+    expect(cluster.proxy(0), "MSET a old b old c old", "OK");
+    let survivors = cluster.with_role("replica")[1..].to_vec();
+    let lost = cluster.kill_all_but(&[survivors.clone(), cluster.with_role("spare")].concat());
+    for index in &survivors {
+        expect(cluster.servers[*index].port, "INFO", "No majority of the witnesses");
     }
+    (cluster, survivors, lost)
+}
 
-    /// A server may begin to doubt its users at any time, so each attempt first trusts them all.
-    #[track_caller]
-    fn expect_trusted_tool(&self, line: &str, index: usize, text: &str) -> String {
-        retry(&format!("'{text}' in the output of {line}"), TIMEOUT, || {
-            self.trust_all();
-            self.try_tool(line, index, text)
-        })
-    }
+/// The line of INFO with the ID of a server's deployment.
+fn id_line(set: &Deployment, index: usize) -> String {
+    let info = query(set.servers[index].port, "INFO deployment").unwrap();
+    info.lines().find(|line| line.starts_with("deployment_id:")).expect(&info).into()
+}
 
-    /// Recovers a replica set while clients write to all running servers, and checks that the
-    /// survivor has every write that any of them has acknowledged. Returns the tool's output.
-    fn recover_under_writes(&self, survivor: usize, options: &str) -> String {
-        let ports = self
-            .servers
-            .iter()
-            .map(|server| server.port)
-            .filter(|port| query(*port, "PING").is_ok());
-        let ports = Vec::from_iter(ports);
-        let (output, keys) = thread::scope(|scope| {
-            let recovery = scope.spawn(|| self.recover(options, survivor, "is served by"));
-            let write = |port| write_until(port, || recovery.is_finished());
-            let keys = thread::scope(|scope| {
-                let writers = Vec::from_iter(ports.iter().map(|port| scope.spawn(|| write(*port))));
-                Vec::from_iter(writers.into_iter().flat_map(|writer| writer.join().unwrap()))
-            });
-            (recovery.join().unwrap(), keys)
-        });
-        let exists = format!("EXISTS missing {}", keys.join(" "));
-        expect(self.proxy(survivor), &exists, &format!(":{}", keys.len()));
-        output
-    }
-
-    /// A cluster with a key in each shard, of which two replicas and the spares are left. Returns
-    /// the replicas, and the lost servers.
-    fn cluster_remnant(spares: u16) -> (Self, Vec<usize>, Vec<usize>) {
-        let mut cluster = Deployment::start(6 + spares, CLUSTER);
-        expect(cluster.proxy(0), "MSET a old b old c old", "OK");
-        let survivors = cluster.with_role("replica")[1..].to_vec();
-        let lost = cluster.kill_all_but(&[survivors.clone(), cluster.with_role("spare")].concat());
-        for index in &survivors {
-            expect(cluster.servers[*index].port, "INFO", "No majority of the witnesses");
-        }
-        (cluster, survivors, lost)
-    }
-
-    /// The line of INFO with the ID of a server's deployment.
-    fn id(&self, index: usize) -> String {
-        let info = query(self.servers[index].port, "INFO deployment").unwrap();
-        info.lines().find(|line| line.starts_with("deployment_id:")).expect(&info).into()
-    }
-
-    fn recover_cluster(&self, survivor: usize) {
-        let plan = self.recover("", survivor, "is served by");
-        assert!(plan.contains("has no running server"), "{plan}");
-        self.expect_tool("cluster fix --yes", survivor, "Covering slot");
-        expect(self.proxy(survivor), "EXISTS a b c", ":2");
-        expect(self.proxy(survivor), "MSET a new b new c new", "OK");
-    }
+fn recover_cluster(set: &Deployment, survivor: usize) {
+    let plan = recover(set, "", survivor, "is served by");
+    assert!(plan.contains("has no running server"), "{plan}");
+    expect_tool(set, "cluster fix --yes", survivor, "Covering slot");
+    expect(set.proxy(survivor), "EXISTS a b c", ":2");
+    expect(set.proxy(survivor), "MSET a new b new c new", "OK");
 }
 
 #[test]
@@ -146,7 +121,7 @@ fn a_cluster_that_has_lost_its_only_shard_gives_all_slots_to_one_spare() {
     wait_until("they have joined", || cluster.with_role("spare").len() == 4);
 
     let fix = "cluster fix --yes --fix-with-unreachable-masters";
-    let output = cluster.expect_trusted_tool(fix, spares[0], "Covering slot");
+    let output = expect_trusted_tool(&cluster, fix, spares[0], "Covering slot");
     let mut owners =
         output.lines().filter_map(|line| line.split_once(" with ")).map(|parts| parts.1);
     let owner = owners.next_back().expect("an owner");
@@ -160,16 +135,16 @@ fn the_only_survivor_is_adopted_beside_empty_replacements() {
         let mut set = Deployment::start(3, "");
         expect(set.proxy(0), "SET a 1", "OK");
         let survivor = set.with_role(role)[0];
-        let (id, others) = (set.id(survivor), set.kill_all_but(&[survivor]));
+        let (id, others) = (id_line(&set, survivor), set.kill_all_but(&[survivor]));
         set.replace(&others);
         wait_until("they have joined", || set.with_role("spare").len() == 2);
-        set.expect_tool("lossless status", survivor, "blocked");
-        set.expect_tool("doctor", survivor, "--witnesses-lost");
-        let plan = set.recover_under_writes(survivor, "");
+        expect_tool(&set, "lossless status", survivor, "blocked");
+        expect_tool(&set, "doctor", survivor, "--witnesses-lost");
+        let plan = recover_under_writes(&set, survivor, "");
         assert!(plan.contains(missing) && plan.contains("not in the shard"), "{plan}");
         set.settle();
         set.servers.iter().for_each(|server| expect(server.port, "GET a", "1"));
-        assert_ne!(set.id(survivor), id, "the lost servers could return as members");
+        assert_ne!(id_line(&set, survivor), id, "the lost servers could return as members");
     }
 }
 
@@ -180,18 +155,19 @@ fn a_recovery_waits_until_every_survivor_is_trusted() {
     expect(cluster.proxy(0), "SET a 1", "OK");
     let survivors = [cluster.primary(), cluster.with_role("replica")[2]];
     let lost = cluster.kill_all_but(&survivors);
-    let (id, ports) = (cluster.id(survivors[0]), survivors.map(|at| cluster.servers[at].port));
+    let (id, ports) =
+        (id_line(&cluster, survivors[0]), survivors.map(|at| cluster.servers[at].port));
     for port in ports {
         wait_until("the user is in doubt", || query(port, "CONFIG GET dir").is_err());
     }
-    cluster.expect_tool("doctor", survivors[0], "lossless trust");
+    expect_tool(&cluster, "doctor", survivors[0], "lossless trust");
     for port in ports {
-        let refusal = cluster.expect_tool(RECOVER, survivors[0], "lossless trust");
+        let refusal = expect_tool(&cluster, RECOVER, survivors[0], "lossless trust");
         assert!(refusal.contains(&format!(":{port}")), "{refusal}");
-        assert_eq!(survivors.map(|index| cluster.id(index)), [id.as_str(); 2], "{refusal}");
+        assert_eq!(survivors.map(|index| id_line(&cluster, index)), [id.as_str(); 2], "{refusal}");
         assert!(trust(port, ["default", PASSWORD]).contains(TRUSTS));
     }
-    cluster.expect_tool(RECOVER, survivors[0], "is served by");
+    expect_tool(&cluster, RECOVER, survivors[0], "is served by");
     cluster.replace(&lost);
     cluster.settle();
     expect(cluster.proxy(lost[0]), "GET a", "1");
@@ -204,7 +180,7 @@ fn a_primary_that_is_not_kept_acknowledges_no_write_during_the_recovery() {
     let (primary, kept) = (set.primary(), set.with_role("replica")[2]);
     set.kill_all_but(&[primary, kept]);
     expect(set.servers[primary].port, "INFO", "lossless_serving:0");
-    set.recover_under_writes(kept, &format!(" --keep 127.0.0.1:{}", set.servers[kept].port));
+    recover_under_writes(&set, kept, &format!(" --keep 127.0.0.1:{}", set.servers[kept].port));
     expect(set.servers[primary].port, "ROLE", "slave");
 }
 
@@ -216,12 +192,12 @@ fn a_replaced_primary_that_is_cut_off_from_the_bus_serves_nothing() {
     cluster.kill_all_but(&[primary, kept]);
     let [old, new] = [primary, kept].map(|index| cluster.servers[index].port);
     expect(old, "INFO", "lossless_serving:0");
-    cluster.trust_and_expect(old, "DEBUG DROP-CLUSTER-PACKET-FILTER -2");
-    cluster.recover(&format!(" --keep 127.0.0.1:{new}"), kept, "is served by");
+    trust_and_expect(&cluster, old, "DEBUG DROP-CLUSTER-PACKET-FILTER -2");
+    recover(&cluster, &format!(" --keep 127.0.0.1:{new}"), kept, "is served by");
     expect(new, "CONFIG SET min-replicas-to-write 0", "OK");
     expect(new, "SET a new", "OK");
     assert!(query(old, "SET a old").is_err());
-    cluster.trust_and_expect(old, "DEBUG DROP-CLUSTER-PACKET-FILTER -1");
+    trust_and_expect(&cluster, old, "DEBUG DROP-CLUSTER-PACKET-FILTER -1");
     expect(old, "ROLE", "slave");
     expect(cluster.proxy(primary), "GET a", "new");
 }
@@ -234,7 +210,7 @@ fn a_recovered_survivor_restarts_and_is_not_replaced_by_servers_that_return() {
     let port = set.servers[survivor].port;
     expect(port, "CONFIG REWRITE", "OK");
     let others = set.kill_all_but(&[survivor]);
-    set.recover("", survivor, "is served by");
+    recover(&set, "", survivor, "is served by");
     expect(port, "INFO replication", "min_slaves_good_slaves:0");
     assert!(query(port, "SET a new").is_err_and(|why| why.to_string().contains("NOREPLICAS")));
     expect(port, "CONFIG SET min-replicas-to-write 0", "OK");
@@ -249,9 +225,9 @@ fn a_recovered_survivor_restarts_and_is_not_replaced_by_servers_that_return() {
         assert!(query(set.servers[*index].port, "SET a old").is_err());
     }
     expect(set.proxy(survivor), "GET a", "new");
-    let report = set.expect_tool("doctor", old, "superseded");
+    let report = expect_tool(&set, "doctor", old, "superseded");
     assert!(!report.contains("is blocked") && !report.contains("Start the witnesses"), "{report}");
-    set.expect_trusted_tool("lossless recover --yes", survivor, "become replicas of");
+    expect_trusted_tool(&set, "lossless recover --yes", survivor, "become replicas of");
     set.settle();
     set.servers.iter().for_each(|server| expect(server.port, "GET a", "new"));
     let files = set.servers[old].dir.file_names();
@@ -262,9 +238,9 @@ fn a_recovered_survivor_restarts_and_is_not_replaced_by_servers_that_return() {
 fn a_recovered_server_names_its_former_id_while_it_cannot_save_another_change() {
     let mut set = Deployment::start(3, "");
     let survivor = set.with_role("replica")[0];
-    let (id, others) = (set.id(survivor), set.kill_all_but(&[survivor]));
+    let (id, others) = (id_line(&set, survivor), set.kill_all_but(&[survivor]));
     let (port, former) = (set.servers[survivor].port, &id["deployment_id:".len()..]);
-    set.recover("", survivor, "is served by");
+    recover(&set, "", survivor, "is served by");
     let path = set.servers[survivor].dir.file(&format!("lossless-{port}.conf"));
     // No file can be renamed to a directory.
     wait_until("the directory exists", || {
@@ -281,17 +257,17 @@ fn a_recovered_server_names_its_former_id_while_it_cannot_save_another_change() 
 
 #[test]
 fn a_cluster_that_has_lost_a_shard_forms_again_beside_empty_replacements() {
-    let (mut cluster, survivors, lost) = Deployment::cluster_remnant(0);
+    let (mut cluster, survivors, lost) = cluster_remnant(0);
     cluster.replace(&lost);
     wait_until("they have joined", || cluster.with_role("spare") == lost);
-    let id = cluster.id(survivors[0]);
-    cluster.recover_cluster(survivors[0]);
+    let id = id_line(&cluster, survivors[0]);
+    recover_cluster(&cluster, survivors[0]);
     cluster.settle();
-    assert_ne!(cluster.id(survivors[0]), id, "the lost servers could return as members");
+    assert_ne!(id_line(&cluster, survivors[0]), id, "the lost servers could return as members");
     expect(cluster.first, "CLUSTER INFO", "cluster_size:3");
     expect(cluster.proxy(0), "MGET a b c", "[new new new]");
     wait_until("each shard has a third of the slots", || {
-        let check = cluster.expect_tool("cluster check", survivors[0], "slots) master");
+        let check = expect_tool(&cluster, "cluster check", survivors[0], "slots) master");
         let count =
             |line: &str| line.strip_suffix(" slots) master")?.rsplit('(').next()?.parse().ok();
         check.lines().filter_map(count).filter(|slots| (5400..5530).contains(slots)).count() == 3
@@ -300,7 +276,7 @@ fn a_cluster_that_has_lost_a_shard_forms_again_beside_empty_replacements() {
 
 #[test]
 fn a_new_node_that_only_another_survivor_knows_is_not_given_up() {
-    let (cluster, survivors, _) = Deployment::cluster_remnant(0);
+    let (cluster, survivors, _) = cluster_remnant(0);
     let [seed, other] = [0, 1].map(|index| cluster.servers[survivors[index]].port);
     for port in [seed, other] {
         wait_until("it is trusted", || trust(port, ["default", PASSWORD]).contains(TRUSTS));
@@ -318,12 +294,12 @@ fn a_new_node_that_only_another_survivor_knows_is_not_given_up() {
     expect(other, &format!("CLUSTER FORGET {}", &replica[..40]), "OK");
 
     expect(port, "CONFIG SET requirepass different", "OK");
-    let refusal = cluster.recover("", survivors[0], &format!("127.0.0.1:{port}"));
+    let refusal = recover(&cluster, "", survivors[0], &format!("127.0.0.1:{port}"));
     assert!(refusal.contains("WRONGPASS") && !refusal.contains("is served by"), "{refusal}");
     new.client().lines(&["AUTH different", &format!("CONFIG SET requirepass {PASSWORD}")]);
 
     assert!(!query(seed, "CLUSTER NODES").unwrap().contains(&id));
-    cluster.recover("", survivors[0], "is served by");
+    recover(&cluster, "", survivors[0], "is served by");
     let known = query(other, "CLUSTER NODES").unwrap();
     assert!(known.contains(&id), "{known}");
     assert_eq!(known.trim().lines().count(), 3, "{known}");
@@ -331,8 +307,8 @@ fn a_new_node_that_only_another_survivor_knows_is_not_given_up() {
 
 #[test]
 fn a_recovered_cluster_keeps_its_writes_when_the_lost_servers_return() {
-    let (mut cluster, survivors, lost) = Deployment::cluster_remnant(0);
-    cluster.recover_cluster(survivors[0]);
+    let (mut cluster, survivors, lost) = cluster_remnant(0);
+    recover_cluster(&cluster, survivors[0]);
     for index in &lost {
         cluster.servers[*index].restart();
     }
@@ -353,20 +329,20 @@ fn a_lost_spare_that_returns_does_not_take_the_survivor_back() {
     let mut set = Deployment::start(3, "deployment-replicas 1");
     expect(set.proxy(0), "SET a 1", "OK");
     let (survivor, spare) = (set.primary(), set.with_role("spare")[0]);
-    let id = set.id(survivor);
+    let id = id_line(&set, survivor);
     set.kill_all_but(&[survivor]);
-    set.recover("", survivor, "is served by");
+    recover(&set, "", survivor, "is served by");
     set.servers[spare].restart();
     set.replace(&[3 - survivor - spare]);
     set.settle();
-    assert_ne!(set.id(survivor), id);
+    assert_ne!(id_line(&set, survivor), id);
     expect(set.proxy(spare), "GET a", "1");
 }
 
 #[test]
 fn a_surviving_spare_does_not_join_the_lost_servers_when_they_return() {
-    let (mut cluster, survivors, lost) = Deployment::cluster_remnant(1);
-    cluster.recover("", survivors[0], "is served by");
+    let (mut cluster, survivors, lost) = cluster_remnant(1);
+    recover(&cluster, "", survivors[0], "is served by");
     for index in &lost {
         cluster.servers[*index].restart();
     }
@@ -376,7 +352,7 @@ fn a_surviving_spare_does_not_join_the_lost_servers_when_they_return() {
 
 #[test]
 fn a_user_who_cannot_complete_the_recovery_changes_nothing() {
-    let (cluster, survivors, _) = Deployment::cluster_remnant(0);
+    let (cluster, survivors, _) = cluster_remnant(0);
     let ports = Vec::from_iter(survivors.iter().map(|index| cluster.servers[*index].port));
     for port in &ports {
         wait_until("it is trusted", || trust(*port, ["default", PASSWORD]).contains(TRUSTS));
@@ -387,10 +363,10 @@ fn a_user_who_cannot_complete_the_recovery_changes_nothing() {
         }
     };
     permit("+@all -lossless|recover");
-    let output = cluster.recover("", survivors[0], "lossless|recover");
+    let output = recover(&cluster, "", survivors[0], "lossless|recover");
     assert!(output.contains("Nothing was changed"), "{output}");
     permit("+@all");
-    cluster.recover_cluster(survivors[0]);
+    recover_cluster(&cluster, survivors[0]);
 }
 
 #[test]
@@ -417,13 +393,13 @@ fn a_deployment_is_recovered_twice_and_not_while_it_is_healthy() {
     for count in [":1", ":2"] {
         let survivor = set.with_role("replica")[0];
         let lost = set.kill_all_but(&[survivor]);
-        set.recover("", survivor, "is served by");
+        recover(&set, "", survivor, "is served by");
         set.replace(&lost);
         set.settle();
-        let id = set.id(survivor);
+        let id = id_line(&set, survivor);
         let line = format!("{RECOVER} 127.0.0.1:{}", set.servers[survivor].port);
         Outcome::of(&mut tool(&Vec::from_iter(line.split(' '))));
-        assert_eq!(set.id(survivor), id, "a forgotten script has started a generation");
+        assert_eq!(id_line(&set, survivor), id, "a forgotten script has started a generation");
         expect(set.proxy(survivor), &format!("SET {count} 1"), "OK");
         expect(set.proxy(survivor), "EXISTS :1 :2", count);
     }

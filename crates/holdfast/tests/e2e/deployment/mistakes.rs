@@ -1,7 +1,6 @@
 //! An operator's mistakes, and the procedures that discard data on purpose.
 
 use super::{Deployment, PASSWORD, connect, expect, query, tool};
-use rustix::process::Signal;
 use std::fs;
 use testkit::client::Client;
 use testkit::{Outcome, Server, TestDir, until, wait_until};
@@ -16,51 +15,44 @@ pub(super) fn kept_files(server: &Server) -> Vec<String> {
     names.filter(|name| name.starts_with("dump-kept-")).collect()
 }
 
-impl Deployment {
-    /// Writes 8 MB.
-    fn populate(&self) {
-        let value = "x".repeat(2000);
-        for batch in 0..KEYS / 20 {
-            let pairs = (0..20).map(|number| format!("key:{} {value}", batch * 20 + number));
-            expect(self.proxy(0), &format!("MSET {}", Vec::from_iter(pairs).join(" ")), "OK");
-        }
+/// Writes 8 MB.
+fn populate(set: &Deployment) {
+    let value = "x".repeat(2000);
+    for batch in 0..KEYS / 20 {
+        let pairs = (0..20).map(|number| format!("key:{} {value}", batch * 20 + number));
+        expect(set.proxy(0), &format!("MSET {}", Vec::from_iter(pairs).join(" ")), "OK");
     }
+}
 
-    fn load_library(&self, index: usize) {
-        let mut client = self.servers[index].client();
-        client.ok(&format!("AUTH {PASSWORD}"));
-        assert_eq!(client.call(&["FUNCTION", "LOAD", LIBRARY]), "shop");
-    }
+fn load_library(set: &Deployment, index: usize) {
+    let mut client = set.servers[index].client();
+    client.ok(&format!("AUTH {PASSWORD}"));
+    assert_eq!(client.call(&["FUNCTION", "LOAD", LIBRARY]), "shop");
+}
 
-    fn terminate(&mut self, index: usize) {
-        self.servers[index].process.signal(Signal::TERM);
-        assert!(self.servers[index].process.wait().success());
-    }
+/// Starts a stopped server in its directory, on this port and with further directives.
+fn start_again(set: &mut Deployment, index: usize, port: u16, more: &str) {
+    let dir = set.servers.remove(index).into_dir();
+    set.servers.insert(index, set.options(port, more).try_start_in(dir).expect("it starts"));
+}
 
-    /// Starts a stopped server in its directory, on this port and with further directives.
-    fn start_again(&mut self, index: usize, port: u16, more: &str) {
-        let dir = self.servers.remove(index).into_dir();
-        self.servers.insert(index, self.options(port, more).try_start_in(dir).expect("it starts"));
-    }
+/// Gives a replica a `maxmemory` below the size of the data, by a restart.
+fn shrink(set: &mut Deployment, index: usize) {
+    set.stop(&[index]);
+    start_again(set, index, set.servers[index].port, SMALL);
+    set.settle();
+}
 
-    /// Gives a replica a `maxmemory` below the size of the data, by a restart.
-    fn shrink(&mut self, index: usize) {
-        self.terminate(index);
-        self.start_again(index, self.servers[index].port, SMALL);
-        self.settle();
-    }
-
-    #[track_caller]
-    fn expect_all_keys(&self, index: usize) {
-        expect(self.proxy(index), "DBSIZE", &format!(":{KEYS}"));
-    }
+#[track_caller]
+fn expect_all_keys(set: &Deployment, index: usize) {
+    expect(set.proxy(index), "DBSIZE", &format!(":{KEYS}"));
 }
 
 #[test]
 fn a_replica_set_becomes_a_cluster_by_the_documented_procedure() {
     let mut deployment = Deployment::start(3, "");
-    deployment.populate();
-    deployment.load_library(deployment.primary());
+    populate(&deployment);
+    load_library(&deployment, deployment.primary());
     let (backups, seed) = (TestDir::new(), format!("127.0.0.1:{}", deployment.first));
     let location = backups.data().display().to_string();
     deployment.configure(&["standby", "yes"]);
@@ -75,22 +67,22 @@ fn a_replica_set_becomes_a_cluster_by_the_documented_procedure() {
         expect(server.port, "CLUSTER INFO", "cluster_state:ok");
     }
     Outcome::of(&mut tool(&["backup", "restore", &location, &seed])).assert_code(0);
-    deployment.expect_all_keys(0);
+    expect_all_keys(&deployment, 0);
     expect(deployment.proxy(0), "FCALL one 1 key:0", ":1");
 }
 
 #[test]
 fn a_server_whose_keys_are_in_no_shard_keeps_them_in_a_file() {
     let mut cluster = Deployment::start(4, CLUSTER);
-    cluster.populate();
+    populate(&cluster);
     let index = cluster.with_role("replica")[0];
     let port = cluster.servers[index].port;
     let keys = query(port, "DBSIZE").unwrap();
-    cluster.terminate(index);
+    cluster.stop(&[index]);
     fs::remove_file(cluster.servers[index].dir.file("nodes.conf")).unwrap();
-    cluster.start_again(index, port, "");
+    start_again(&mut cluster, index, port, "");
     cluster.settle();
-    cluster.expect_all_keys(0);
+    expect_all_keys(&cluster, 0);
 
     let [kept] = &kept_files(&cluster.servers[index])[..] else { panic!("not one kept file") };
     let dir = TestDir::new();
@@ -102,14 +94,15 @@ fn a_server_whose_keys_are_in_no_shard_keeps_them_in_a_file() {
 #[test]
 fn a_surplus_replica_becomes_an_empty_spare_without_a_file() {
     let mut set = Deployment::start(3, "");
-    set.load_library(set.primary());
+    load_library(&set, set.primary());
     expect(set.proxy(0), "SET a 1", "OK");
     set.servers.iter().for_each(|server| expect(server.port, "SAVE", "OK"));
     set.configure(&["deployment-replicas", "1"]);
     wait_until("the spare", || set.with_role("spare") == [2]);
     set.settle();
     set.servers[2].process.kill();
-    set.start_again(2, set.first + 2, "deployment-replicas 1");
+    let port = set.servers[2].port;
+    start_again(&mut set, 2, port, "deployment-replicas 1");
     set.settle();
     assert_eq!(kept_files(&set.servers[2]), [""; 0]);
 }
@@ -122,8 +115,8 @@ fn a_witness_may_move_to_the_address_of_a_lost_one() {
     let [moved, lost] = [(primary + 1) % 3, (primary + 2) % 3];
     let [old_port, lost_port] = [moved, lost].map(|index| set.servers[index].port);
     set.servers[lost].process.kill();
-    set.terminate(moved);
-    set.start_again(moved, lost_port, "");
+    set.stop(&[moved]);
+    start_again(&mut set, moved, lost_port, "");
     let record =
         set.servers[primary].dir.file(&format!("lossless-{}.conf", set.servers[primary].port));
     wait_until("the record has the new address", || {
@@ -142,7 +135,7 @@ fn a_witness_may_move_to_the_address_of_a_lost_one() {
 #[test]
 fn a_handover_avoids_the_replica_with_too_little_memory() {
     let mut set = Deployment::start(3, "");
-    set.populate();
+    populate(&set);
     let primary = set.primary();
     let record =
         set.servers[primary].dir.file(&format!("lossless-{}.conf", set.servers[primary].port));
@@ -156,9 +149,9 @@ fn a_handover_avoids_the_replica_with_too_little_memory() {
     let small = next_in_line();
     expect(set.servers[small].port, "CONFIG SET maxmemory 3mb maxmemory-policy allkeys-lru", "OK");
     let large = until("another is next", || Some(next_in_line()).filter(|next| *next != small));
-    set.terminate(primary);
+    set.stop(&[primary]);
     assert_eq!(set.primary(), large);
-    set.expect_all_keys(large);
+    expect_all_keys(&set, large);
 }
 
 #[test]
@@ -168,18 +161,19 @@ fn a_small_server_that_has_to_take_over_keeps_the_keys_and_returns_the_role() {
         set.add(more);
     }
     set.settle();
-    set.populate();
+    populate(&set);
     let large = set.primary();
     let small = 1 - large;
-    set.shrink(small);
-    set.terminate(large);
+    shrink(&mut set, small);
+    set.stop(&[large]);
     expect(set.proxy(small), "SET key:0 new", "OK");
-    set.start_again(large, set.servers[large].port, "");
+    let port = set.servers[large].port;
+    start_again(&mut set, large, port, "");
     wait_until("the role has returned", || set.with_role("primary") == [large]);
-    set.expect_all_keys(large);
+    expect_all_keys(&set, large);
 
     // Once every copy has the lower limit, it is what the operator wants.
-    set.shrink(large);
+    shrink(&mut set, large);
     wait_until("the eviction", || {
         query(set.proxy(0), "DBSIZE").is_ok_and(|keys| keys != format!(":{KEYS}"))
     });
@@ -210,7 +204,7 @@ fn servers_that_are_full_of_clients_still_admit_each_other() {
     assert!(Client::connect(port).line("REPLCONF capa eof").contains("max number of clients"));
     assert!(leaked[0][60].rest().contains("max number of clients"));
 
-    set.servers[restarted] = set.options(set.servers[restarted].port, "").start();
+    set.replace(&[restarted]);
     expect(set.servers[restarted].port, "INFO deployment", "deployment_ready:1");
     expect(set.servers[restarted].port, "INFO replication", "lossless_witnesses_reachable:3");
     wait_until("three copies", || admin.line("INFO replication").contains("lossless_copies:3"));

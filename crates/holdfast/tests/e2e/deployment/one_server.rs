@@ -1,6 +1,6 @@
 //! Scripts, cursors, reads from replicas, and the commands of a cluster's proxy port.
 
-use super::{Deployment, PROXY, TWO_SHARDS, connect, expect, peers, query};
+use super::{Deployment, PROXY_OFFSET, TWO_SHARDS, connect, expect, peers, query};
 use rustix::process::Signal;
 use std::collections::BTreeSet;
 use testkit::client::{Client, items, show};
@@ -67,7 +67,7 @@ fn calls(server: &Server, command: &str) -> u64 {
 fn start_with_read_ports(count: u16, more: &str) -> Deployment {
     let mut deployment = Deployment::declare(count, &format!("{more}\n{PATIENT}"));
     for port in deployment.first..deployment.first + count {
-        deployment.add(&format!("proxy-read-port {}", port + PROXY + READS));
+        deployment.add(&format!("proxy-read-port {}", port + PROXY_OFFSET + READS));
     }
     deployment.settle();
     deployment
@@ -93,7 +93,7 @@ fn scripts_and_cursors_outlast_two_failovers_and_a_replaced_server() {
         set.servers[old].process.kill();
         expect(set.proxy(old + 1), &format!("EVALSHA {loaded} 0"), ":1");
         expect(set.proxy(old + 1), &format!("EVALSHA {evaluated} 0"), ":2");
-        set.servers[old] = set.options(set.servers[old].port, "").start();
+        set.replace(&[old]);
         set.settle();
         expect(set.servers[old].port, &format!("SCRIPT EXISTS {loaded} {evaluated}"), ":1 :1");
         expect(set.servers[old].port, "INFO deployment", "deployment_hash_seed:shared");

@@ -1,5 +1,6 @@
 //! CONFIG SET and ACL on a proxy port, which apply to the whole deployment.
 
+use super::lost_majority::{expect_tool, recover};
 use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect, peers, query, tool};
 use rustix::process::Signal;
 use std::fs;
@@ -44,56 +45,50 @@ fn doctor(port: u16) -> String {
     outcome.stdout.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-impl Deployment {
-    fn stop_all(&mut self) {
-        self.servers.iter().for_each(|server| server.process.signal(Signal::TERM));
-        for server in &mut self.servers {
-            server.process.wait();
-        }
+fn stop_all(set: &mut Deployment) {
+    set.servers.iter().for_each(|server| server.process.signal(Signal::TERM));
+    for server in &mut set.servers {
+        server.process.wait();
     }
+}
 
-    #[track_caller]
-    fn expect_everywhere(&self, line: &str, text: &str) {
-        self.servers.iter().for_each(|server| expect(server.port, line, text));
-    }
+#[track_caller]
+fn expect_everywhere(set: &Deployment, line: &str, text: &str) {
+    set.servers.iter().for_each(|server| expect(server.port, line, text));
+}
 
-    /// Suspends a replica, and lists a new server in its place. Returns the replica.
-    fn replace_suspended_replica(&mut self) -> Server {
-        let index = self.with_role("replica")[0];
-        let next = self.servers.last().expect("a server").port + 1;
-        self.servers.push(self.options(next, "").start());
-        let removed = self.servers.remove(index);
-        removed.process.signal(Signal::STOP);
-        self.update_peers();
-        self.settle();
-        removed
-    }
+/// Suspends a replica, and lists a new server in its place. Returns the replica.
+fn replace_suspended_replica(set: &mut Deployment) -> Server {
+    let index = set.with_role("replica")[0];
+    let next = set.servers.last().expect("a server").port + 1;
+    set.servers.push(set.options(next, "").start());
+    let removed = set.servers.remove(index);
+    removed.process.signal(Signal::STOP);
+    update_peers(set);
+    set.settle();
+    removed
+}
 
-    /// Kills these servers together, takes them off the list of peers, and returns them.
-    fn remove(&mut self, indexes: &[usize]) -> Vec<Server> {
-        self.signal(indexes, Signal::STOP);
-        let ports = Vec::from_iter(indexes.iter().map(|index| self.servers[*index].port));
-        let mut removed =
-            Vec::from_iter(self.servers.extract_if(.., |server| ports.contains(&server.port)));
-        for server in &mut removed {
-            server.process.kill();
-        }
-        self.update_peers();
-        removed
-    }
+/// Kills these servers together, takes them off the list of peers, and returns them.
+fn remove_servers(set: &mut Deployment, indexes: &[usize]) -> Vec<Server> {
+    set.kill(indexes);
+    let ports = Vec::from_iter(indexes.iter().map(|index| set.servers[*index].port));
+    let removed = Vec::from_iter(set.servers.extract_if(.., |server| ports.contains(&server.port)));
+    update_peers(set);
+    removed
+}
 
-    fn update_peers(&self) {
-        let address = |server: &Server| format!("127.0.0.1:{}", server.port);
-        let peers = Vec::from_iter(self.servers.iter().map(address));
-        self.configure(&["deployment-peers", &peers.join(" ")]);
-    }
+fn update_peers(set: &Deployment) {
+    let address = |server: &Server| format!("127.0.0.1:{}", server.port);
+    let peers = Vec::from_iter(set.servers.iter().map(address));
+    set.configure(&["deployment-peers", &peers.join(" ")]);
+}
 
-    /// Has the servers authenticate with the password `new`. The old one remains valid.
-    fn add_new_password(&self) {
-        expect(self.proxy(0), "ACL SETUSER default >new", "OK");
-        self.configure(&["masterauth", "new"]);
-        self.expect_everywhere("CONFIG REWRITE", "OK");
-    }
+/// Has the servers authenticate with the password `new`. The old one remains valid.
+fn add_new_password(set: &Deployment) {
+    expect(set.proxy(0), "ACL SETUSER default >new", "OK");
+    set.configure(&["masterauth", "new"]);
+    expect_everywhere(set, "CONFIG REWRITE", "OK");
 }
 
 #[test]
@@ -115,9 +110,9 @@ fn settings_outlast_a_failover_a_restart_of_all_and_a_replaced_server() {
     let old = set.primary();
     set.servers[old].process.kill();
     expect(set.proxy(old + 1), "CONFIG GET notify-keyspace-events", "AKE");
-    set.servers[old] = set.options(set.servers[old].port, "").start();
+    set.replace(&[old]);
     check(&set);
-    set.stop_all();
+    stop_all(&mut set);
     set.servers.iter_mut().for_each(Server::restart);
     check(&set);
 
@@ -130,8 +125,8 @@ fn settings_outlast_a_failover_a_restart_of_all_and_a_replaced_server() {
     assert!(!(events + &file.unwrap() + &set.servers[0].dir.log()).contains("hidden"));
     expect(set.proxy(0), "DEPLOYMENT SETTINGS LIST", "directive maxmemory value 1073741824");
     expect(set.proxy(0), "DEPLOYMENT SETTINGS DROP ALL", "");
-    set.expect_everywhere("CONFIG GET maxmemory", &default_limit);
-    set.expect_everywhere("ACL USERS", "default old");
+    expect_everywhere(&set, "CONFIG GET maxmemory", &default_limit);
+    expect_everywhere(&set, "ACL USERS", "default old");
 }
 
 #[test]
@@ -207,7 +202,7 @@ fn empty_replacements_do_not_confirm_the_users_of_a_survivor() {
     }
     set.servers[away].respawn().unwrap();
     for index in others {
-        set.servers[index] = set.options(set.servers[index].port, "").start();
+        set.replace(&[index]);
     }
     wait_until("they have joined", || set.with_role("spare").len() == 2);
     // Each attempt makes the server poll its peers.
@@ -242,8 +237,8 @@ fn a_removed_server_that_returns_does_not_accept_the_servers_former_password() {
     let mut set = Deployment::start(3, &format!("repl-timeout 600\n{PATIENT}"));
     expect(set.proxy(0), "SET card 4111", "OK");
     let primary = set.servers[set.primary()].port;
-    let mut removed = set.replace_suspended_replica();
-    set.add_new_password();
+    let mut removed = replace_suspended_replica(&mut set);
+    add_new_password(&set);
 
     // Its replication link could still deliver the writes that follow the revocation.
     expect(primary, "DEPLOYMENT REPORT", "has_silent_replica:true");
@@ -272,9 +267,9 @@ fn a_removed_server_without_peers_does_not_accept_the_former_password() {
     let mut set = Deployment::start(3, PATIENT);
     expect(set.proxy(0), "CONFIG SET deployment-protected-mode yes", "OK");
     expect(set.proxy(0), "SET card 4111", "OK");
-    let mut removed = set.replace_suspended_replica();
+    let mut removed = replace_suspended_replica(&mut set);
     removed.process.kill();
-    set.add_new_password();
+    add_new_password(&set);
     connect(set.proxy(0)).repeat_until("CONFIG SET requirepass new", "+OK");
     set.servers.iter_mut().for_each(|server| server.process.kill());
     removed.respawn().unwrap();
@@ -343,11 +338,11 @@ fn two_removed_servers_that_return_together_do_not_accept_the_former_password() 
     let mut set = Deployment::start(3, PATIENT);
     expect(set.proxy(0), "SET card 4111", "OK");
     let mut removed = [(); 2].map(|()| {
-        let mut removed = set.replace_suspended_replica();
+        let mut removed = replace_suspended_replica(&mut set);
         removed.process.kill();
         removed
     });
-    set.add_new_password();
+    add_new_password(&set);
     connect(set.proxy(0)).repeat_until("CONFIG SET requirepass new", "+OK");
     // The first one lists the second, and so has a majority of its peers.
     for server in &mut removed {
@@ -381,11 +376,11 @@ fn a_shard_that_was_given_up_and_its_replaced_witnesses_do_not_verify_their_user
     let role = query(port, "ROLE").unwrap();
     let is_primary = |server: &Server| role.contains(&format!(":{} ", server.port));
     let primary = cluster.servers.iter().position(is_primary).expect(&role);
-    let mut removed = cluster.remove(&[replica, primary]);
-    cluster.expect_tool("cluster fix --yes --fix-with-unreachable-masters", 0, "Covering slot");
+    let mut removed = remove_servers(&mut cluster, &[replica, primary]);
+    expect_tool(&cluster, "cluster fix --yes --fix-with-unreachable-masters", 0, "Covering slot");
     expect(cluster.servers[1].port, "CLUSTER INFO", "cluster_state:ok");
     for _ in 1..WITNESSES {
-        removed.extend(cluster.remove(&[0]));
+        removed.extend(remove_servers(&mut cluster, &[0]));
         let former = format!("127.0.0.1:{}", removed.last().unwrap().port);
         for index in cluster.with_role("primary") {
             wait_until("the witness has been replaced", || {
@@ -416,7 +411,7 @@ fn servers_that_were_given_up_are_superseded_although_the_password_has_changed()
     expect(set.proxy(0), "SET card 4111", "OK");
     let survivor = set.with_role("replica")[0];
     let lost = set.kill_all_but(&[survivor]);
-    set.recover("", survivor, "is served by");
+    recover(&set, "", survivor, "is served by");
     expect(set.servers[survivor].port, "CONFIG SET requirepass new", "OK");
     for index in &lost {
         set.servers[*index].respawn().unwrap();
@@ -508,13 +503,13 @@ fn local_directives_and_lockouts_are_refused_with_the_reason() {
     }
     let replies = connect(set.proxy(0)).lines(&["MULTI", "CONFIG SET maxmemory 1gb", "EXEC"]);
     assert!(replies[2].contains("inside a transaction"), "{replies:?}");
-    set.expect_everywhere("INFO deployment", "deployment_settings:0");
+    expect_everywhere(&set, "INFO deployment", "deployment_settings:0");
 
     // A server that would restart with the old password still needs it.
     expect(set.proxy(0), "ACL SETUSER peer on >own +deployment +ping +psync +replconf", "OK");
     set.configure(&["masteruser", "peer", "masterauth", "own"]);
     expect_error(set.proxy(0), "CONFIG SET requirepass other", "would be locked out");
-    set.expect_everywhere("CONFIG REWRITE", "OK");
+    expect_everywhere(&set, "CONFIG REWRITE", "OK");
     let mut admin = connect(set.proxy(0));
     admin.repeat_until("CONFIG SET requirepass other", "+OK");
     for server in &set.servers {
@@ -527,7 +522,7 @@ fn local_directives_and_lockouts_are_refused_with_the_reason() {
 fn a_changed_file_wins_and_doctor_names_the_servers_that_differ() {
     let mut set = Deployment::start(3, "maxmemory 1gb");
     expect(set.proxy(0), "CONFIG SET maxmemory 2gb timeout 900", "OK");
-    set.expect_everywhere("CONFIG GET timeout", "900");
+    expect_everywhere(&set, "CONFIG GET timeout", "900");
     assert!(!doctor(set.first).contains("setting"));
     let [edited, local] = set.with_role("replica")[..] else { panic!("two replicas") };
     expect(set.servers[local].port, "CONFIG SET timeout 800", "OK");
@@ -550,7 +545,7 @@ fn a_changed_file_wins_and_doctor_names_the_servers_that_differ() {
         assert!(report.contains(&text), "{report}");
     }
     expect(set.proxy(0), "CONFIG SET maxmemory 2gb timeout 900", "OK");
-    set.expect_everywhere("CONFIG GET maxmemory timeout", "maxmemory 2147483648 timeout 900");
+    expect_everywhere(&set, "CONFIG GET maxmemory timeout", "maxmemory 2147483648 timeout 900");
 }
 
 #[test]
@@ -581,9 +576,9 @@ fn a_cluster_gives_its_settings_and_scripts_to_a_new_shard() {
     cluster.configure(&["deployment-peers", &peers(cluster.first, 6), "deployment-shards", "3"]);
     expect(cluster.first, "CLUSTER INFO", "cluster_size:3");
     cluster.settle();
-    cluster.expect_everywhere("CONFIG GET maxmemory-policy", "allkeys-lru");
-    cluster.expect_everywhere(&format!("SCRIPT EXISTS {name}"), ":1");
-    cluster.expect_everywhere("INFO deployment", "deployment_hash_seed:shared");
+    expect_everywhere(&cluster, "CONFIG GET maxmemory-policy", "allkeys-lru");
+    expect_everywhere(&cluster, &format!("SCRIPT EXISTS {name}"), ":1");
+    expect_everywhere(&cluster, "INFO deployment", "deployment_hash_seed:shared");
     wait_until("the user works", || can_read(cluster.proxy(5), "app pw"));
     expect(cluster.proxy(4), "ACL DELUSER app", "");
     assert!((0..6).all(|index| !can_read(cluster.proxy(index), "app pw")));
@@ -603,11 +598,11 @@ fn with_tls_a_client_has_the_user_of_its_certificate_and_not_that_of_the_proxy()
     assert_eq!(named.show("ACL WHOAMI").unwrap(), "node");
     assert!(named.show("FLUSHALL").unwrap().starts_with("-NOPERM"));
     assert_eq!(named.show("CONFIG SET maxmemory 1gb").unwrap(), "+OK");
-    set.expect_everywhere("CONFIG GET maxmemory", "1073741824");
+    expect_everywhere(&set, "CONFIG GET maxmemory", "1073741824");
     assert_eq!(named.show("READONLY").unwrap(), "+OK");
     wait_until("a replica gets a read", || {
         named.show("STRLEN a").unwrap();
-        query(port - super::PROXY, "INFO commandstats").unwrap().contains("cmdstat_strlen")
+        query(port - super::PROXY_OFFSET, "INFO commandstats").unwrap().contains("cmdstat_strlen")
     });
 
     let anonymous = Connection::open_tls_anonymously(port, Certificates::shared().ca());

@@ -1,6 +1,6 @@
 //! Subscribers behind a proxy continue without a missing message, or are disconnected.
 
-use super::exactly_once::{ALL_FAULTS, Fault, SPARE, SetOnDrop, start};
+use super::exactly_once::{ALL_FAULTS, Fault, SPARE, replace_primary, replace_primary_and, start};
 use super::standalone_proxy::Proxy;
 use super::{Deployment, PASSWORD, TWO_SHARDS, connect, expect, peers, query, tool};
 use rustix::process::Signal;
@@ -9,7 +9,7 @@ use std::thread;
 use std::time::Duration;
 use testkit::client::{Client, requests};
 use testkit::connection::Connection;
-use testkit::wait_until;
+use testkit::{SetOnDrop, wait_until};
 
 /// No failover happens unless a test causes one.
 const LONG_LEASE: &str = "lossless-lease 3000";
@@ -57,7 +57,7 @@ fn each_message_arrives_once_through_every_kind_of_failover() {
         });
         let _ending = SetOnDrop(&is_ending);
         for fault in ALL_FAULTS {
-            set.replace_primary(fault);
+            replace_primary(&mut set, fault);
         }
     });
     for Subscriber(mut client, last) in subscribers {
@@ -120,7 +120,7 @@ fn an_idle_subscriber_continues_after_more_messages_than_the_history_holds() {
     for _ in 0..400 {
         publisher.call(&["PUBLISH", "other", &filler]);
     }
-    set.replace_primary(Fault::Terminate);
+    replace_primary(&mut set, Fault::Terminate);
     publish(&mut publisher, 1);
     subscriber.read_through(1);
     assert_eq!(publisher.info("sync_full"), "0", "the copies of the history overflow the backlog");
@@ -138,7 +138,7 @@ fn a_subscriber_is_disconnected_if_it_may_have_missed_something_or_lost_its_perm
     expect(port, "CLIENT KILL NAME killed", ":1");
     assert_eq!(killed.rest(), "");
     expect(port, "ACL SETUSER reader -subscribe", "OK");
-    set.replace_primary(Fault::Failover);
+    replace_primary(&mut set, Fault::Failover);
     assert_eq!([keyspace.rest(), reader.rest()], ["", ""]);
 }
 
@@ -248,7 +248,9 @@ fn a_former_primary_does_not_acknowledge_the_message_of_a_client_that_it_disconn
         let old = set.primary();
         let mut publisher = connect(set.servers[old].port);
         publisher.ok("AUTH publisher pw");
-        set.replace_primary_and(Fault::Suspend, || publisher.send(&requests(["PUBLISH news 1"])));
+        replace_primary_and(&mut set, Fault::Suspend, || {
+            publisher.send(&requests(["PUBLISH news 1"]))
+        });
         assert_eq!(publisher.rest(), "");
     }
 }

@@ -1,6 +1,6 @@
 //! The clients of a replica set's proxy share one TCP connection to the primary, and cannot tell.
 
-use super::exactly_once::{Fault, SPARE, start};
+use super::exactly_once::{Fault, SPARE, replace_primary, start};
 use super::{Deployment, connect, expect};
 use std::collections::BTreeSet;
 use testkit::client::{Client, request, requests};
@@ -52,7 +52,7 @@ fn clients_share_a_socket_before_and_after_a_failover_and_keep_their_state() {
         }
         assert_eq!(clients[15].integer("INCRBY n 0"), 3 * round);
         assert!(sockets_of_primary(&set) < CLIENTS / 2);
-        set.replace_primary(Fault::Kill);
+        replace_primary(&mut set, Fault::Kill);
     }
 }
 
@@ -132,7 +132,7 @@ fn a_primary_with_io_threads_keeps_its_tunnels_and_accepts_no_new_one() {
         client.ok("SET k v");
     }
     assert!(sockets_of_primary(&set) < CLIENTS / 2);
-    set.replace_primary(Fault::Failover);
+    replace_primary(&mut set, Fault::Failover);
     for client in &mut clients {
         client.ok("SET k v");
     }

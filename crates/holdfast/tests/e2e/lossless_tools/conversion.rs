@@ -48,9 +48,7 @@ fn expect(port: u16, line: &str, reply: &str) {
 fn a_running_primary_gets_the_defaults_and_a_proxy_port_and_returns() {
     let mut servers = replicated("appendonly no\nappendfsync everysec");
     let (port, proxy) = (servers[0].port, ports::reserve_range(3));
-    let connect = || Connection::open(port);
-    let (pause, reconnect_after) = (Duration::from_millis(1), Duration::MAX);
-    let writers = Writers { count: 2, pause, reconnect_after, connect: &connect };
+    let writers = Writers::new(|_| Connection::open(port)).count(2).pause(Duration::from_millis(1));
     let enable = format!("enable --name shop --proxy-port {proxy}");
     let convert = |history: &testkit::WriteHistory| -> Result<()> {
         for (line, outcome) in [(&*enable, ON), ("disable", OFF), (&*enable, ON)] {

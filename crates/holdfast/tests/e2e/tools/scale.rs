@@ -3,7 +3,7 @@
 use crate::support::backup::at;
 use crate::tools::every_request;
 use std::fs;
-use testkit::{Fault, Faults, Outcome, Program, Relay, Server, ServerOptions};
+use testkit::{Deployment, Fault, Faults, Outcome, Relay, Server};
 use testkit::{holdfast_command, ports, until};
 
 /// A replica set in which all servers hold data.
@@ -17,18 +17,12 @@ fn deployment(count: u16, more: &str) -> Vec<Server> {
 
 /// Starts a server for each of these texts with its own directives.
 fn deployment_of(directives: &[String]) -> Vec<Server> {
-    let first = ports::reserve_range(10);
-    let peers = Vec::from_iter((first..).take(directives.len()).map(at)).join(" ");
-    let start = |(port, more)| {
-        let text = format!("deployment-name shop\ndeployment-peers {peers}\n{more}");
-        ServerOptions::new(Program::Holdfast).port(port).config(&text).start()
-    };
-    let servers: Vec<Server> = (first..).zip(directives).map(start).collect();
-    for server in &servers {
-        server.client().wait_for_info("deployment_ready", "1");
-        server.client().wait_for_info("deployment_state", "ok");
+    let mut deployment = Deployment::declare_without_password(directives.len() as u16, "");
+    for own in directives {
+        deployment.add(own);
     }
-    servers
+    deployment.settle();
+    deployment.servers
 }
 
 fn scale(seed: &str, replicas: &str, more: &[&str]) -> Outcome {

@@ -2,8 +2,8 @@
 
 use super::connection::field;
 use super::dataset::SLOTS;
-use super::deployment::{Deployment, Shard};
 use super::node::Node;
+use super::setup::{Setup, Shard};
 use super::{is_lossless, program, run_tool, wait_for};
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
@@ -59,16 +59,16 @@ pub(super) fn slots_of(node: &Node) -> Result<Vec<u16>> {
 }
 
 /// Fails unless all slots are served, and every node knows the role of every other.
-pub(super) fn check(deployment: &Deployment, shards: &[Shard]) -> Result<()> {
+pub(super) fn check(setup: &Setup, shards: &[Shard]) -> Result<()> {
     let served: usize = shards.iter().map(|shard| shard.slots.len()).sum();
     ensure!(served == usize::from(SLOTS), "running primaries claim {served} slots");
     let mut views = Vec::new();
-    for (_, node) in deployment.running() {
+    for (_, node) in setup.running() {
         let info = node.text("CLUSTER INFO")?;
         ensure!(field(&info, "cluster_state") == "ok", "port {}: {info}", node.port);
         let nodes = node.text("CLUSTER NODES")?;
         let mut view = Vec::new();
-        for (_, other) in deployment.running() {
+        for (_, other) in setup.running() {
             let address = format!(" {}@", other.address());
             let line = nodes.lines().find(|line| line.contains(&address));
             let line = line.filter(|line| !line.contains(",fail") && !line.contains("handshake"));
@@ -81,7 +81,7 @@ pub(super) fn check(deployment: &Deployment, shards: &[Shard]) -> Result<()> {
     Ok(())
 }
 
-impl Deployment {
+impl Setup {
     pub(crate) fn node_id(&self, server: usize) -> String {
         self.servers[server].run("CLUSTER MYID")
     }

@@ -1,10 +1,11 @@
 //! Lossless mode: with `RUNBOOK_LOSSLESS=yes`, the servers of every topology form a deployment.
 
 use super::connection::connect;
-use super::deployment::{Deployment, Shard, Topology};
+use super::setup::{Setup, Shard, Topology};
 use super::{run_tool, wait_for};
 use anyhow::{Result, ensure};
 use std::process::Command;
+use testkit::deployment::check_settled;
 use testkit::holdfast;
 
 pub(crate) fn is_lossless() -> bool {
@@ -16,19 +17,19 @@ pub(crate) fn is_lossless() -> bool {
 }
 
 /// Fails unless every shard with slots serves, and has all its running replicas in sync.
-pub(super) fn check(deployment: &Deployment, shards: &[Shard]) -> Result<()> {
+pub(super) fn check(setup: &Setup, shards: &[Shard]) -> Result<()> {
     for shard in shards.iter().filter(|shard| !shard.slots.is_empty()) {
-        let primary = &deployment.servers[shard.primary];
+        let primary = &setup.servers[shard.primary];
         primary.check("lossless_serving", "1")?;
         primary.check("lossless_copies", &(1 + shard.replicas.len()).to_string())?;
         for replica in &shard.replicas {
-            deployment.servers[*replica].check("lossless_in_sync", "1")?;
+            setup.servers[*replica].check("lossless_in_sync", "1")?;
         }
     }
     Ok(())
 }
 
-impl Deployment {
+impl Setup {
     /// Runs `holdfast lossless enable`.
     pub(crate) fn enable_lossless(&self) {
         let seed = match self.topology {
@@ -74,9 +75,7 @@ impl Deployment {
     /// Waits until the manager has nothing left to do.
     pub(crate) fn wait_for_manager(&self) {
         wait_for("the manager", || {
-            self.running().try_for_each(|(_, node)| {
-                node.check("deployment_ready", "1").and(node.check("deployment_state", "ok"))
-            })
+            self.running().try_for_each(|(_, node)| check_settled(&node.text("INFO")?))
         });
     }
 

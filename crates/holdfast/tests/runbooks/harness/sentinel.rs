@@ -1,8 +1,8 @@
 //! The Sentinels of a deployment, which call their primary `db`.
 
 use super::connection::{connect, connect_as};
-use super::deployment::{Deployment, Shard};
 use super::node::Node;
+use super::setup::{Setup, Shard};
 use super::{program, wait_for};
 use anyhow::{Context, Result, ensure};
 use testkit::Program;
@@ -24,9 +24,9 @@ pub(super) fn named_primary(port: u16) -> Result<u16> {
 }
 
 /// Fails unless every Sentinel names this primary and could fail over to each of its replicas.
-pub(super) fn check(deployment: &Deployment, shard: &Shard) -> Result<()> {
-    let port = |server: usize| format!(" port {} ", deployment.servers[server].port);
-    for sentinel in deployment.sentinels.iter().filter(|sentinel| sentinel.is_running()) {
+pub(super) fn check(setup: &Setup, shard: &Shard) -> Result<()> {
+    let port = |server: usize| format!(" port {} ", setup.servers[server].port);
+    for sentinel in setup.sentinels.iter().filter(|sentinel| sentinel.is_running()) {
         let mut connection = connect(sentinel.port)?;
         let primary = connection.show("SENTINEL MASTER db")?;
         for expected in [&port(shard.primary), " flags master ", " num-other-sentinels 2 "] {
@@ -47,7 +47,7 @@ pub(super) fn check(deployment: &Deployment, shard: &Shard) -> Result<()> {
     Ok(())
 }
 
-impl Deployment {
+impl Setup {
     /// Runs SENTINEL FAILOVER and waits for its end; the old primary.
     pub(crate) fn sentinel_failover(&self) -> usize {
         // Redis Sentinel promotes a replica while the primary still accepts writes, and loses them.

@@ -3,7 +3,7 @@
 //! Each prints a line for every event: `counted N` with the reply to INCR, `sent N` for a job that
 //! has been enqueued, `done N` from its worker, and `error` with an exception.
 
-use super::site::CLIENT;
+use super::servers::CLIENT;
 use crate::lan::Lan;
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;

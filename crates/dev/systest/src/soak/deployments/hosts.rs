@@ -11,6 +11,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 use testkit::connection::{Address, Connection, field};
+use testkit::deployment::check_settled;
 use testkit::{ConsistencyCheck, Process, TestDir, eventually};
 
 /// The hosts of the servers, and that of the clients.
@@ -35,7 +36,7 @@ impl Shape {
 }
 
 /// Server `n` runs on host `n % COUNT`.
-pub(super) struct Hosts<'l> {
+pub(super) struct NamedHosts<'l> {
     lan: &'l Lan,
     program: &'l Path,
     pub(super) shape: Shape,
@@ -54,10 +55,10 @@ fn name(server: usize) -> String {
 }
 
 /// Addresses and processes.
-impl<'l> Hosts<'l> {
+impl<'l> NamedHosts<'l> {
     pub(super) fn new(lan: &'l Lan, program: &'l Path, shape: Shape) -> Result<Self> {
         let addresses = [1, 2, 3].map(|octet| Ipv4Addr::new(10, 0, 0, octet));
-        let hosts = Hosts {
+        let hosts = NamedHosts {
             lan,
             program,
             shape,
@@ -186,7 +187,7 @@ impl<'l> Hosts<'l> {
 }
 
 /// The declaration.
-impl Hosts<'_> {
+impl NamedHosts<'_> {
     fn declaration(&self) -> [(&'static str, String); 3] {
         [
             ("deployment-shards", self.shape.shards.to_string()),
@@ -221,9 +222,7 @@ impl Hosts<'_> {
     pub(super) fn settle(&self) -> Result<()> {
         self.wait_for("the deployment is as declared", |server, info| {
             let is_spare = field(info, "deployment_role") == Some("spare");
-            field(info, "deployment_state") == Some("ok")
-                && field(info, "deployment_ready") == Some("1")
-                && is_spare == (server >= self.shape.servers())
+            check_settled(info).is_ok() && is_spare == (server >= self.shape.servers())
         })
     }
 
@@ -247,7 +246,7 @@ impl Hosts<'_> {
 }
 
 /// Clients.
-impl Hosts<'_> {
+impl NamedHosts<'_> {
     fn connect(&self, server: usize, first_port: u16) -> Result<Connection> {
         let port = first_port + (server / COUNT) as u16;
         let address = Address(SocketAddr::from((self.addresses[server % COUNT], port)));

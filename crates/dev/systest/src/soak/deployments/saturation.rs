@@ -3,7 +3,7 @@
 //! A replica set with three copies and default timeouts takes pipelined writes as fast as it can.
 //! Meanwhile its servers save snapshots and rewrite their AOFs, and a replica resyncs in full.
 
-use super::hosts::{self, COUNT, Hosts, PASSWORD, Shape};
+use super::hosts::{self, COUNT, NamedHosts, PASSWORD, Shape};
 use crate::lan::Lan;
 use crate::options::Options;
 use anyhow::{Context, Result, ensure};
@@ -24,12 +24,12 @@ const ROUNDS_PER_SYNC: usize = 20;
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     let lan = Lan::of(&hosts::ALL)?;
-    let mut hosts = Hosts::new(&lan, &options.ours, Shape { shards: 1, replicas: 2 })?;
+    let mut hosts = NamedHosts::new(&lan, &options.ours, Shape { shards: 1, replicas: 2 })?;
     let result = lan.inside(hosts::CLIENT, || saturate(&mut hosts, options));
     result.with_context(|| hosts.logs())
 }
 
-fn saturate(hosts: &mut Hosts<'_>, options: &Options) -> Result<()> {
+fn saturate(hosts: &mut NamedHosts<'_>, options: &Options) -> Result<()> {
     super::found(hosts)?;
     hosts.settle()?;
     let primary = hosts.count_primaries()?.iter().position(|count| *count > 0);
@@ -47,7 +47,7 @@ fn saturate(hosts: &mut Hosts<'_>, options: &Options) -> Result<()> {
 }
 
 /// Returns how often it has found fewer than three copies in sync.
-fn disturb(hosts: &mut Hosts<'_>, primary: usize, duration: Duration) -> Result<usize> {
+fn disturb(hosts: &mut NamedHosts<'_>, primary: usize, duration: Duration) -> Result<usize> {
     let (end, promotions) = (Instant::now() + duration, hosts.count_promotions());
     let mut removals = 0;
     for round in (0..).take_while(|_| Instant::now() < end) {

@@ -5,19 +5,17 @@
 //! shard increments a counter through the proxy port of a healthy host. The control is Valkey with
 //! three Sentinels, behind `holdfast proxy --sentinel`.
 
-use super::hosts::{self, COUNT, Hosts, PASSWORD, Shape};
+use super::hosts::{self, COUNT, NamedHosts, PASSWORD, Shape};
 use crate::lan::{Host, Lan};
 use crate::options::Options;
-use crate::soak::clients::site::{self, Site};
+use crate::soak::clients::servers::{self, ProxiedServers};
 use crate::soak::disk::Disk;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+use testkit::Writers;
 use testkit::connection::{Address, Connection};
-use testkit::{in_parallel, with_load};
-use wire::value::Value;
 
 /// A longer time without an acknowledged write is a pause, in seconds.
 const PAUSE: f64 = 0.1;
@@ -85,7 +83,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             }
             for _ in 0..options.rounds {
                 let lan = Lan::of(&hosts::ALL)?;
-                let mut hosts = Hosts::new(&lan, &options.ours, Shape { shards, replicas: 2 })?;
+                let mut hosts =
+                    NamedHosts::new(&lan, &options.ours, Shape { shards, replicas: 2 })?;
                 let duration = Duration::from_secs(seconds);
                 let round = || measure(&lan, &mut hosts, fault, duration, has_primary);
                 let outcome = lan.inside(hosts::CLIENT, round);
@@ -101,10 +100,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     for (fault, name) in CONTROLS.into_iter().filter(|(_, name)| name.contains(&options.only)) {
         for _ in 0..options.rounds {
-            let lan = Lan::of(&site::HOSTS)?;
+            let lan = Lan::of(&servers::HOSTS)?;
             let round = || measure_control(&lan, options, fault);
             let Outcome { pauses, failovers, .. } =
-                lan.inside(site::CLIENT, round).context(name)?;
+                lan.inside(servers::CLIENT, round).context(name)?;
             let (paused, count) = (total(&pauses), pauses.len());
             println!("{name:<24}  {paused:>6.2}  {:>5}  {failovers:>9}  {count} in all", "none");
         }
@@ -114,20 +113,19 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 fn measure_control(lan: &Lan, options: &Options, fault: Fault) -> Result<Outcome> {
-    let site = Site::start_with_disk(lan, &options.ours)?;
-    let client = |stop: &AtomicBool| increment(site::PORT.into(), None, KEYS[0], stop);
-    let (pauses, ()) = with_load(client, || {
+    let servers = ProxiedServers::start_with_disk(lan, &options.ours)?;
+    let pauses = measure_pauses(servers::PORT.into(), None, &KEYS[..1], || {
         sleep(Duration::from_secs(1));
-        keep_up(lan, site::HOSTS[0], &Vec::from_iter(&site.disk), fault, CONTROL_DURATION)
+        keep_up(lan, servers::HOSTS[0], &Vec::from_iter(&servers.disk), fault, CONTROL_DURATION)
     })
-    .with_context(|| site.logs())?;
-    let failovers = (1..COUNT).filter(|replica| site.is_primary(*replica)).count();
+    .with_context(|| servers.logs())?;
+    let failovers = (1..COUNT).filter(|replica| servers.is_primary(*replica)).count();
     Ok(Outcome { pauses, failovers, primaries: 1 })
 }
 
 fn measure(
     lan: &Lan,
-    hosts: &mut Hosts<'_>,
+    hosts: &mut NamedHosts<'_>,
     fault: Fault,
     duration: Duration,
     has_primary: bool,
@@ -142,17 +140,14 @@ fn measure(
     let victim = victim.context("no host has that role")?;
     let (proxy, promotions) = (hosts.proxy_address((victim + 1) % COUNT), hosts.count_promotions());
     let keys = &KEYS[..hosts.shape.shards];
-    let clients =
-        |stop: &AtomicBool| in_parallel(keys, |key| increment(proxy, Some(PASSWORD), key, stop));
-    let (pauses, ()) = with_load(clients, || {
+    let pauses = measure_pauses(proxy, Some(PASSWORD), keys, || {
         sleep(Duration::from_secs(1));
         keep_up(lan, hosts::ALL[victim], &Vec::from_iter(hosts.disks_of(victim)), fault, duration)
     })?;
     let failovers = hosts.count_promotions() - promotions;
     repair(lan, hosts, victim, fault)?;
     hosts.wait_until_ready().context("after the repair")?;
-    let pauses = pauses.into_iter().max_by(|a, b| total(a).total_cmp(&total(b)));
-    Ok(Outcome { pauses: pauses.unwrap_or_default(), failovers, primaries: primaries[victim] })
+    Ok(Outcome { pauses, failovers, primaries: primaries[victim] })
 }
 
 fn total(pauses: &[f64]) -> f64 {
@@ -195,7 +190,7 @@ fn stall(disks: &[&Disk], time: Duration) -> Result<()> {
     first.stall(|| stall(others, time))
 }
 
-fn repair(lan: &Lan, hosts: &mut Hosts<'_>, victim: usize, fault: Fault) -> Result<()> {
+fn repair(lan: &Lan, hosts: &mut NamedHosts<'_>, victim: usize, fault: Fault) -> Result<()> {
     match fault {
         Fault::FullDisk => hosts.disks_of(victim).try_for_each(Disk::empty),
         // A filesystem that is in use cannot be mounted again.
@@ -208,38 +203,34 @@ fn repair(lan: &Lan, hosts: &mut Hosts<'_>, victim: usize, fault: Fault) -> Resu
     }
 }
 
-/// Increments a counter until it is stopped, and returns the pauses in seconds.
-fn increment(
+/// Increments each key with a client of its own while `action` runs. Returns the pauses, in
+/// seconds, of the client that has paused the longest in total.
+fn measure_pauses(
     proxy: Address,
     password: Option<&str>,
-    key: &str,
-    stop: &AtomicBool,
+    keys: &[&str],
+    action: impl FnOnce() -> Result<()>,
 ) -> Result<Vec<f64>> {
-    let (mut connection, mut highest) = (None, 0);
-    let (mut pauses, mut served) = (Vec::new(), Instant::now());
-    let pause_since = |time: Instant| Some(time.elapsed().as_secs_f64()).filter(|gap| *gap > PAUSE);
-    while !stop.load(Relaxed) {
-        let client = match &mut connection {
-            Some(client) => client,
-            None => {
-                let mut client = Connection::with_timeout(Duration::from_secs(10), proxy)?;
-                if let Some(password) = password {
-                    client.query(&format!("AUTH {password}"))?;
-                }
-                connection.insert(client)
-            }
-        };
-        match client.call(&format!("INCR {key}")) {
-            Ok(Value::Integer(count)) if count <= highest => bail!("{count} follows {highest}"),
-            Ok(Value::Integer(count)) => {
-                pauses.extend(pause_since(served));
-                (highest, served) = (count, Instant::now());
-            }
-            Ok(_) => {}
-            Err(_) => connection = None,
+    let connect = |_| {
+        let mut connection = Connection::with_timeout(Duration::from_secs(10), proxy)?;
+        if let Some(password) = password {
+            connection.expect_ok(&["AUTH", password])?;
         }
-        sleep(Duration::from_millis(5));
-    }
-    pauses.extend(pause_since(served));
-    Ok(pauses)
+        Ok(connection)
+    };
+    let writers = Writers::new(connect)
+        .count(keys.len())
+        .increment(keys.iter().copied())
+        .stay_after_error_reply()
+        .pause(Duration::from_millis(5));
+    let began = Instant::now();
+    let (history, ()) = writers.during(|_| action())?;
+    let gaps = history.gaps(began..Instant::now());
+    history.check_increments()?;
+    let failures = history.failures();
+    ensure!(failures.connects == 0, "the proxy of a healthy host refused a client: {failures:?}");
+    let pauses = |gaps: &Vec<Duration>| {
+        Vec::from_iter(gaps.iter().map(Duration::as_secs_f64).filter(|gap| *gap > PAUSE))
+    };
+    Ok(gaps.iter().map(pauses).max_by(|a, b| total(a).total_cmp(&total(b))).unwrap_or_default())
 }

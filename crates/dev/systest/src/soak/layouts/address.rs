@@ -1,7 +1,7 @@
 //! The virtual IP that `holdfast-vip` moves. Requests to it, with a one-second timeout, must resume
 //! after a partition of its host, a kill of its server, or a manual failover.
 
-use super::deployment::{Deployment, Role, SENTINEL, SERVER, connect};
+use super::running::{Role, RunningLayout, SENTINEL, SERVER, connect};
 use super::{Fault, LAYOUTS};
 use crate::lan::{Host, Lan};
 use anyhow::{Result, ensure};
@@ -25,29 +25,29 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Runs the three faults, and prints a row for each.
 pub(super) fn run() -> Result<()> {
     println!("\n{:<46} {:>11}", format!("requests to {ADDRESS}"), "no answer");
-    let mut deployment = Deployment::start(&LAYOUTS[3], prepare)?;
-    deployment.settle()?;
+    let mut running = RunningLayout::start(&LAYOUTS[3], prepare)?;
+    running.settle()?;
     let mut slow = 0;
     for what in ["its host is cut off", "its server is killed", "SENTINEL FAILOVER"] {
-        let old = try_until("one host has the address", || Ok(holder(&deployment)))?;
-        let gap = during(&deployment.lan.clone(), || {
+        let old = try_until("one host has the address", || Ok(holder(&running)))?;
+        let gap = during(&running.lan.clone(), || {
             let fault = match what {
                 "its host is cut off" => Fault::CutOff(old),
                 "its server is killed" => Fault::Killed(old, Role::Server),
                 _ => {
-                    deployment.connect(old, SENTINEL)?.ask(&format!("SENTINEL FAILOVER {NAME}"))?;
-                    return moved(&deployment, old);
+                    running.connect(old, SENTINEL)?.ask(&format!("SENTINEL FAILOVER {NAME}"))?;
+                    return moved(&running, old);
                 }
             };
-            deployment.inject(fault)?;
-            moved(&deployment, old)?;
-            deployment.repair(fault)?;
-            deployment.settle().map(drop)
+            running.inject(fault)?;
+            moved(&running, old)?;
+            running.repair(fault)?;
+            running.settle().map(drop)
         })?;
         let late = if gap > TARGET { "  <- too long" } else { "" };
         slow += usize::from(gap > TARGET);
         println!("{what:<46} {:>9.1} s{late}", gap.as_secs_f64());
-        deployment.settle()?;
+        running.settle()?;
     }
     ensure!(slow == 0, "{slow} times the address was away for more than {TARGET:?}");
     Ok(())
@@ -76,39 +76,36 @@ fn prepare(dir: &Path) -> Result<()> {
 }
 
 /// The host that has the address, if only one has.
-fn holder(deployment: &Deployment) -> Option<Host> {
+fn holder(running: &RunningLayout) -> Option<Host> {
     let has = |host: &&Host| {
         let mut show = Command::new("ip");
         show.args(["-o", "addr", "show", "to", ADDRESS]);
-        let shown = deployment.lan.command(**host, &show).output();
+        let shown = running.lan.command(**host, &show).output();
         shown.is_ok_and(|shown| !shown.stdout.is_empty())
     };
-    match deployment.layout.servers.iter().filter(has).collect::<Vec<_>>()[..] {
+    match running.layout.servers.iter().filter(has).collect::<Vec<_>>()[..] {
         [host] => Some(*host),
         _ => None,
     }
 }
 
 /// Waits until another host answers at the address, and `old` has removed it, even if partitioned.
-fn moved(deployment: &Deployment, old: Host) -> Result<()> {
+fn moved(running: &RunningLayout, old: Host) -> Result<()> {
     try_wait_until("another host answers at the address", || {
-        let answers = deployment.lan.inside(Host::D, || {
+        let answers = running.lan.inside(Host::D, || {
             let mut connection = connect_to_address()?;
             Ok(connection.info("role")? == "master" && connection.ask("SET moved 1")? == "OK")
         });
-        let has_moved = holder(deployment).is_some_and(|host| host != old);
+        let has_moved = holder(running).is_some_and(|host| host != old);
         Ok(answers.unwrap_or(false) && has_moved)
     })
 }
 
 /// The longest time without an answer at the address while `work` runs.
 fn during(lan: &Lan, work: impl FnOnce() -> Result<()>) -> Result<Duration> {
-    let writers = Writers {
-        count: 1,
-        pause: PAUSE,
-        reconnect_after: Duration::ZERO,
-        connect: &|| lan.inside(Host::D, connect_to_address),
-    };
+    let writers = Writers::new(|_| lan.inside(Host::D, connect_to_address))
+        .pause(PAUSE)
+        .reconnect_after(Duration::ZERO);
     let began = Instant::now();
     let (history, ()) = writers.during(|history| {
         work()?;

@@ -3,7 +3,7 @@
 //! Each server has a writer and two readers on its own host. They never look for another server,
 //! so they use theirs whenever it acts as a primary, rightly or not. Every write creates a new key.
 
-use super::deployment::{HASH_TAG, HOSTS, PASSWORD};
+use super::shard::{HASH_TAG, HOSTS, PASSWORD};
 use crate::lan::Lan;
 use anyhow::Result;
 use std::collections::BTreeSet;
@@ -183,20 +183,20 @@ fn is_primary(role: &Value) -> bool {
 }
 
 /// A connection that is reopened after a failure.
-pub(super) struct Link {
+struct Link {
     address: Address,
     timeout: Duration,
     connection: Option<Connection>,
 }
 
 impl Link {
-    pub(super) fn new(address: Address, timeout: Duration) -> Self {
+    fn new(address: Address, timeout: Duration) -> Self {
         Link { address, timeout, connection: None }
     }
 
     /// Returns the replies, unless the connection fails. AUTH is part of the first pipeline, so
     /// that a paused server has the requests when it resumes.
-    pub(super) fn pipeline<const N: usize>(&mut self, lines: [&str; N]) -> Option<[Value; N]> {
+    fn pipeline<const N: usize>(&mut self, lines: [&str; N]) -> Option<[Value; N]> {
         let auth = format!("AUTH {PASSWORD}");
         let mut lines = lines.to_vec();
         let mut connection = match self.connection.take() {

@@ -3,18 +3,15 @@
 //! Each fault is measured by clients on the servers' hosts, by one behind a proxy port and, in a
 //! cluster, by one of another shard. Disturbances that must not cause a failover are tried too.
 
-use super::clients::Link;
-use super::deployment::{Deployment, HASH_TAG, Layout, Timing, Topology};
 use super::faults::{self, Fault};
+use super::shard::{HASH_TAG, Layout, PASSWORD, TestedShard, Timing, Topology};
 use crate::options::Options;
 use crate::soak::rng::Rng;
 use anyhow::{Context, Result, ensure};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use testkit::connection::{Address, check_field};
-use testkit::{eventually, with_load};
-use wire::value::Value;
+use testkit::connection::{Address, Connection, check_field};
+use testkit::{Writers, eventually};
 
 const DEFAULT_LEASE_MS: u32 = 1000;
 const SHORT_LEASE_MS: u32 = 300;
@@ -32,8 +29,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         for topology in [Topology::Cluster, Topology::Sentinel] {
             let timing = Timing::Default { lease_ms };
             let layout = Layout { topology, timing, lossless: true, tls: options.tls };
-            misses.extend(Deployment::run(layout, |deployment| {
-                run_rows(deployment, lease_ms, options, &mut rng)
+            misses.extend(TestedShard::run(layout, |shard| {
+                run_rows(shard, lease_ms, options, &mut rng)
             })?);
         }
     }
@@ -43,12 +40,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// Returns the rows that have missed their target.
 fn run_rows(
-    deployment: &mut Deployment<'_>,
+    shard: &mut TestedShard<'_>,
     lease_ms: u32,
     options: &Options,
     rng: &mut Rng,
 ) -> Result<Vec<String>> {
-    let prefix = format!("{}, {lease_ms} ms", deployment.layout.name());
+    let prefix = format!("{}, {lease_ms} ms", shard.layout.name());
     let name = |event: &str| {
         Some(format!("{prefix}: {event}")).filter(|name| name.contains(&options.only))
     };
@@ -58,7 +55,7 @@ fn run_rows(
         let mut row = Row::default();
         for _ in 0..options.rounds {
             number += 1;
-            row.measure(deployment, fault, number, rng).with_context(|| name.clone())?;
+            row.measure(shard, fault, number, rng).with_context(|| name.clone())?;
         }
         println!("{name:<42}  {}", row.cells());
         if !row.meets(fault, median, worst) {
@@ -68,12 +65,11 @@ fn run_rows(
     for fault in [Fault::LongCommand, Fault::PartitionedReplica, Fault::FlappingLink] {
         let Some(name) = name(fault.name()) else { continue };
         number += 1;
-        let primary = settle(deployment)?;
-        let before = term(deployment)?;
-        let outcome =
-            faults::observe(deployment, fault, primary, number, rng).context(name.clone())?;
+        let primary = settle(shard)?;
+        let before = term(shard)?;
+        let outcome = faults::observe(shard, fault, primary, number, rng).context(name.clone())?;
         ensure!(outcome.is_clean(), "{name}: {outcome:?}");
-        let failovers = term(deployment)? - before;
+        let failovers = term(shard)? - before;
         println!("{name:<42}  failovers: {failovers}");
         if failovers > u64::from(fault == Fault::FlappingLink) {
             misses.push(name);
@@ -83,8 +79,8 @@ fn run_rows(
 }
 
 /// The term of the current primary.
-fn term(deployment: &Deployment<'_>) -> Result<u64> {
-    Ok(deployment.servers[deployment.settle()?].connect()?.info("lossless_term")?.parse()?)
+fn term(shard: &TestedShard<'_>) -> Result<u64> {
+    Ok(shard.servers[shard.settle()?].connect()?.info("lossless_term")?.parse()?)
 }
 
 /// The faults, with the limits of the median and the worst downtime in seconds.
@@ -110,26 +106,30 @@ struct Row {
 impl Row {
     fn measure(
         &mut self,
-        deployment: &mut Deployment<'_>,
+        shard: &mut TestedShard<'_>,
         fault: Fault,
         number: u32,
         rng: &mut Rng,
     ) -> Result<()> {
-        let primary = settle(deployment)?;
-        let (proxy, other) = (deployment.proxy_port(primary), deployment.other_shard());
+        let primary = settle(shard)?;
+        let (proxy, other) = (shard.proxy_port(primary), shard.other_shard());
         let key = format!("{HASH_TAG}proxied");
-        let round = || faults::observe(deployment, fault, primary, number, rng);
-        let round = || with_load(|stop| Ok(Probe::run(proxy, &key, stop)), round);
-        let (other, (proxied, outcome)) =
-            with_load(|stop| Ok(other.map(|at| Probe::run(at, OTHER_KEY, stop))), round)?;
+        let round = || faults::observe(shard, fault, primary, number, rng);
+        let round = || Probe::during(proxy, &key, round);
+        let (proxied, outcome) = match other {
+            Some(address) => {
+                let (other, results) = Probe::during(address, OTHER_KEY, round)?;
+                let all = self.other_shard.get_or_insert_default();
+                all.wait = all.wait.max(other.wait);
+                all.errors += other.errors;
+                results
+            }
+            None => round()?,
+        };
         ensure!(outcome.is_clean(), "{outcome:?}");
         self.direct.push(outcome.outage.as_secs_f64());
         self.proxied.push(proxied.wait);
         self.proxy_errors += proxied.errors;
-        if let Some(other) = other {
-            let all = self.other_shard.get_or_insert_default();
-            *all = Probe { wait: all.wait.max(other.wait), errors: all.errors + other.errors };
-        }
         Ok(())
     }
 
@@ -160,9 +160,9 @@ fn quantile(times: &[f64], share: f64) -> f64 {
 }
 
 /// Waits until the next failure is a single one, and returns the primary's index.
-fn settle(deployment: &Deployment<'_>) -> Result<usize> {
-    let primary = deployment.settle()?;
-    for server in &deployment.servers {
+fn settle(shard: &TestedShard<'_>) -> Result<usize> {
+    let primary = shard.settle()?;
+    for server in &shard.servers {
         eventually("the witnesses can replace the primary", || {
             check_field(&server.query("INFO replication")?, "lossless_witness_failover", "1")
         })?;
@@ -181,18 +181,21 @@ struct Probe {
 }
 
 impl Probe {
-    fn run(address: Address, key: &str, stop: &AtomicBool) -> Self {
-        let (mut link, mut probe) = (Link::new(address, Duration::from_secs(10)), Probe::default());
-        let (command, mut served) = (format!("INCR {key}"), Instant::now());
-        while !stop.load(Relaxed) {
-            let reply = link.pipeline([&command]);
-            probe.wait = probe.wait.max(served.elapsed().as_secs_f64());
-            match reply {
-                Some([Value::Integer(_)]) => served = Instant::now(),
-                _ => probe.errors += 1,
-            }
-            sleep(Duration::from_millis(2));
-        }
-        probe
+    /// Increments a key at this address while `action` runs.
+    fn during<T>(
+        address: Address,
+        key: &str,
+        action: impl FnOnce() -> Result<T>,
+    ) -> Result<(Self, T)> {
+        let connect = |_| {
+            let mut connection = Connection::with_timeout(Duration::from_secs(10), address)?;
+            connection.expect_ok(&["AUTH", PASSWORD])?;
+            Ok(connection)
+        };
+        let writers = Writers::new(connect).increment([key]).stay_after_error_reply();
+        let began = Instant::now();
+        let (history, result) = writers.pause(Duration::from_millis(2)).during(|_| action())?;
+        let wait = history.longest_outage(began..Instant::now()).as_secs_f64();
+        Ok((Probe { wait, errors: history.failures().total() }, result))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::super::rng::Rng;
 use super::clients::{self, Clients, Outcome};
-use super::deployment::{Deployment, HOSTS, Layout};
+use super::shard::{HOSTS, Layout, TestedShard};
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
 use std::thread::sleep;
@@ -101,36 +101,36 @@ impl Fault {
 
 /// Runs a round with random persistence.
 pub(super) fn run_round(
-    deployment: &mut Deployment<'_>,
+    shard: &mut TestedShard<'_>,
     fault: Fault,
     round: u32,
     rng: &mut Rng,
 ) -> Result<Outcome> {
-    let primary = configure(deployment, fault, fault.persistence(rng))?;
-    observe(deployment, fault, primary, round, rng)
+    let primary = configure(shard, fault, fault.persistence(rng))?;
+    observe(shard, fault, primary, round, rng)
 }
 
 /// Injects and repairs a fault while the clients run, and checks their history on the primary.
 pub(super) fn observe(
-    deployment: &mut Deployment<'_>,
+    shard: &mut TestedShard<'_>,
     fault: Fault,
     primary: usize,
     round: u32,
     rng: &mut Rng,
 ) -> Result<Outcome> {
-    let addresses: Vec<_> = deployment.servers.iter().map(Server::address).collect();
-    let lan = deployment.lan;
+    let addresses: Vec<_> = shard.servers.iter().map(Server::address).collect();
+    let lan = shard.lan;
     let history = clients::during(lan, &addresses, round, |clients| {
         clients.wait_for_writes(WRITES)?;
         sleep(Duration::from_micros(rng.below(200_000) as u64));
-        inject(deployment, fault, primary, clients, rng)?;
-        deployment.settle()?;
+        inject(shard, fault, primary, clients, rng)?;
+        shard.settle()?;
         clients.wait_for_writes(WRITES)
     })?;
-    let primary = &deployment.servers[deployment.settle()?];
+    let primary = &shard.servers[shard.settle()?];
     eventually("the replicas have as many keys as the primary", || {
         let expected = primary.query("DBSIZE")?;
-        for server in &deployment.servers {
+        for server in &shard.servers {
             let keys = server.query("DBSIZE")?;
             ensure!(keys == expected, "port {} has {keys} of {expected} keys", server.port);
         }
@@ -140,31 +140,31 @@ pub(super) fn observe(
 }
 
 /// Applies and saves the round's directives on every server, and returns the primary's index.
-fn configure(deployment: &Deployment<'_>, fault: Fault, persistence: Persistence) -> Result<usize> {
+fn configure(shard: &TestedShard<'_>, fault: Fault, persistence: Persistence) -> Result<usize> {
     let aof = match persistence {
         Persistence::Snapshot => "appendonly no appendfsync everysec",
         Persistence::AofEverySecond => "appendonly yes appendfsync everysec",
         Persistence::AofAlways => "appendonly yes appendfsync always",
     };
     let min_replicas = u8::from(fault == Fault::CutWithMinReplicas);
-    for server in &deployment.servers {
+    for server in &shard.servers {
         server.query(&format!("CONFIG SET {aof} min-replicas-to-write {min_replicas}"))?;
     }
-    for server in &deployment.servers {
+    for server in &shard.servers {
         eventually("the data is on disk", || {
             if persistence == Persistence::Snapshot {
                 return server.query("SAVE").map(drop);
             }
             let info = server.query("INFO persistence replication")?;
-            if deployment.layout.lossless && persistence == Persistence::AofAlways {
+            if shard.layout.lossless && persistence == Persistence::AofAlways {
                 check_field(&info, "lossless_durable", "1")?;
             }
             check_field(&info, "aof_rewrite_scheduled", "0")?;
             check_field(&info, "aof_rewrite_in_progress", "0")
         })?;
     }
-    let primary = deployment.settle()?;
-    for server in &deployment.servers {
+    let primary = shard.settle()?;
+    for server in &shard.servers {
         server.query("CONFIG REWRITE")?;
     }
     Ok(primary)
@@ -172,94 +172,94 @@ fn configure(deployment: &Deployment<'_>, fault: Fault, persistence: Persistence
 
 /// Injects a fault and repairs it. No step sends a command that would help the deployment.
 fn inject(
-    deployment: &mut Deployment<'_>,
+    shard: &mut TestedShard<'_>,
     fault: Fault,
     primary: usize,
     clients: &Clients,
     rng: &mut Rng,
 ) -> Result<()> {
-    let wait_for_failover = |deployment: &Deployment<'_>| {
-        deployment.wait_for_successor(primary)?;
+    let wait_for_failover = |shard: &TestedShard<'_>| {
+        shard.wait_for_successor(primary)?;
         clients.wait_for_writes(WRITES)
     };
-    let lan = deployment.lan;
+    let lan = shard.lan;
     let unplug = |index: usize, ms: u64| {
         lan.unplug(HOSTS[index])?;
         sleep(Duration::from_millis(ms));
         lan.plug(HOSTS[index])
     };
     match fault {
-        Fault::LongCommand => deployment.servers[primary].query("DEBUG SLEEP 10").map(drop),
-        Fault::PartitionedReplica => unplug((primary + 1) % deployment.servers.len(), 5000),
+        Fault::LongCommand => shard.servers[primary].query("DEBUG SLEEP 10").map(drop),
+        Fault::PartitionedReplica => unplug((primary + 1) % shard.servers.len(), 5000),
         Fault::FlappingLink => [300, 700, 1500].repeat(4).into_iter().try_for_each(|ms| {
             sleep(Duration::from_millis(500));
             unplug(primary, ms)
         }),
         Fault::Kill => {
-            deployment.servers[primary].process.kill();
-            wait_for_failover(deployment)?;
-            deployment.restart(primary)
+            shard.servers[primary].process.kill();
+            wait_for_failover(shard)?;
+            shard.restart(primary)
         }
         Fault::Terminate => {
-            deployment.servers[primary].process.signal(Signal::TERM);
-            deployment.servers[primary].process.try_wait()?;
-            wait_for_failover(deployment)?;
-            deployment.restart(primary)
+            shard.servers[primary].process.signal(Signal::TERM);
+            shard.servers[primary].process.try_wait()?;
+            wait_for_failover(shard)?;
+            shard.restart(primary)
         }
-        Fault::HostLoss => deployment.power_cycle(primary, wait_for_failover),
+        Fault::HostLoss => shard.power_cycle(primary, wait_for_failover),
         Fault::Stop => {
-            deployment.servers[primary].process.signal(Signal::STOP);
-            let result = wait_for_failover(deployment);
-            deployment.servers[primary].process.signal(Signal::CONT);
+            shard.servers[primary].process.signal(Signal::STOP);
+            let result = wait_for_failover(shard);
+            shard.servers[primary].process.signal(Signal::CONT);
             result
         }
         Fault::Partition => {
             lan.unplug(HOSTS[primary])?;
-            let result = wait_for_failover(deployment);
+            let result = wait_for_failover(shard);
             lan.plug(HOSTS[primary]).and(result)
         }
         Fault::CutWithMinReplicas | Fault::CutWithFsync => {
-            let copies = deployment.servers.len();
+            let copies = shard.servers.len();
             let replica = (primary + 1 + rng.below(copies - 1)) % copies;
             let link = [HOSTS[primary], HOSTS[replica]];
             lan.part(link)?;
-            let result = kill_behind_cut(deployment, fault, [primary, replica], clients);
+            let result = kill_behind_cut(shard, fault, [primary, replica], clients);
             lan.join(link).and(result)?;
-            deployment.restart(primary)
+            shard.restart(primary)
         }
         Fault::Restart | Fault::RestartEmpty => {
-            deployment.servers[primary].process.kill();
+            shard.servers[primary].process.kill();
             if fault == Fault::RestartEmpty {
-                deployment.delete_files(primary)?;
+                shard.delete_files(primary)?;
             }
-            deployment.restart(primary)
+            shard.restart(primary)
         }
     }
 }
 
 /// Kills a primary that cannot reach a replica, and gives the deployment time to fail over.
 fn kill_behind_cut(
-    deployment: &mut Deployment<'_>,
+    shard: &mut TestedShard<'_>,
     fault: Fault,
     [primary, replica]: [usize; 2],
     clients: &Clients,
 ) -> Result<()> {
-    let Layout { topology, lossless, .. } = deployment.layout;
+    let Layout { topology, lossless, .. } = shard.layout;
     // In lossless mode, writes resume only once the replica has left the in-sync set.
     let falls_behind = fault == Fault::CutWithFsync || topology.copies() > 2;
     sleep(CUT);
     if falls_behind {
         clients.wait_for_writes(WRITES)?;
     }
-    deployment.servers[primary].process.kill();
+    shard.servers[primary].process.kill();
     if lossless && fault == Fault::CutWithFsync && topology.copies() == 2 {
         // The only in-sync copy is down, so the shard must wait for it.
         sleep(FAILOVER_ATTEMPT);
     } else {
-        deployment.wait_for_successor(primary)?;
+        shard.wait_for_successor(primary)?;
     }
     if lossless && falls_behind {
-        let role = deployment.servers[replica].connect()?.info("role")?;
+        let role = shard.servers[replica].connect()?.info("role")?;
         ensure!(role != "master", "the out-of-sync replica was promoted");
     }
     Ok(())

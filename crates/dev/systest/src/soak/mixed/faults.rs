@@ -6,12 +6,11 @@ use crate::lan::{Host, Lan};
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use testkit::connection::{Address, Connection};
+use testkit::connection::Connection;
 use testkit::{CheckReport, ConsistencyCheck, Program, holdfast_command};
-use testkit::{try_wait_until, with_load};
+use testkit::{Writers, try_wait_until};
 
 /// So many times in a row the roles of a primary and its replica are exchanged.
 const HANDOVERS: usize = 50;
@@ -145,30 +144,22 @@ fn inject(cluster: &mut Cluster, fault: Fault) -> Result<Vec<usize>> {
 fn partition(cluster: &Cluster) -> Result<()> {
     let lan = cluster.lan.as_ref().context("the cluster has no hosts")?;
     let (primary, cut) = (cluster.nodes[0].server.address(), Instant::now());
-    let writer = |stop: &AtomicBool| lan.inside(Host::B, || last_write(primary, stop));
-    let (last, ()) = with_load(writer, || {
+    // The key is in slot 866.
+    let writers = Writers::new(|_| lan.inside(Host::B, || Connection::open(primary)))
+        .increment(["hello"])
+        .stay_after_error_reply();
+    let (history, ()) = writers.during(|_| {
         lan.unplug(Host::B)?;
         cluster.promoted(cluster.shards)?;
         sleep(CUT.saturating_sub(cut.elapsed()));
         Ok(())
     })?;
+    let failures = history.failures();
+    ensure!(failures.connects + failures.disconnects == 0, "the client was cut off: {failures:?}");
+    let last = history.last_write();
     let last = last.context("no write was acknowledged after the cut: that proves nothing")? - cut;
     println!("  the host that was cut off acknowledged its last write after {last:.2?}");
     let lease = Duration::from_millis(cluster.settings.node_timeout.into());
     ensure!(last <= lease, "a write was acknowledged {last:.2?} after the cut");
     lan.plug(Host::B)
-}
-
-/// Writes to the first primary until `stop` is set, and returns when the last write succeeded.
-fn last_write(primary: Address, stop: &AtomicBool) -> Result<Option<Instant>> {
-    let (mut connection, mut last) = (Connection::open(primary)?, None);
-    while !stop.load(Relaxed) {
-        // The key is in slot 866.
-        if connection.ask("SET hello 1")? == "OK" {
-            last = Some(Instant::now());
-        } else {
-            sleep(Duration::from_millis(1));
-        }
-    }
-    Ok(last)
 }

@@ -5,12 +5,11 @@
 //! faults, but not process timing.
 
 use super::cluster::{Cluster, Settings};
-use super::counters::{Counts, KEYS, SLOTS, tag};
+use super::counters::{self, KEYS, SLOTS, tag};
 use crate::options::Options;
 use crate::soak::rng::Rng;
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
-use std::sync::atomic::Ordering::Relaxed;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use testkit::connection::text;
@@ -73,10 +72,10 @@ fn run(options: &Options, method: &Method, settings: Settings, rounds: u32) -> R
     faults.retain(|fault| format!("{fault:?}").to_lowercase().contains(&options.only));
     ensure!(!faults.is_empty(), "--only matches none of {:?}", method.faults);
     let cluster = Cluster::start(settings, &[Program::Holdfast; 3], &[Program::Holdfast; 3], None)?;
-    let (counts, nodes) = (Counts::default(), cluster.addresses());
+    let nodes = cluster.addresses();
     let mut run = Run { cluster, rng: Rng::new(options.seed) };
-    counts.during(&nodes, || {
-        counts.check()?;
+    let (history, ()) = counters::writers(&nodes).during(|history| {
+        counters::check(history)?;
         let duration = (method.prepare)(&mut run)?;
         for (number, fault) in (1..=rounds).zip(faults.into_iter().cycle()) {
             let delay = duration.mul_f64(run.rng.below(1100) as f64 / 1000.0);
@@ -86,11 +85,11 @@ fn run(options: &Options, method: &Method, settings: Settings, rounds: u32) -> R
             let is_hit = is_hit.with_context(|| format!("{name}\n{}", run.diagnostics()))?;
             let state = if is_hit { "interrupted" } else { "not interrupted" };
             println!("  {name}: {state}, settled after {:.1?}", began.elapsed());
-            counts.check().context(name)?;
+            counters::check(history).context(name)?;
         }
         Ok(())
     })?;
-    println!("{} acknowledged writes, none lost", counts.writes.load(Relaxed));
+    println!("{} acknowledged writes, none lost", history.count());
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! The data of the upgrade test: every type of the release, in small and large encodings.
 
-use super::deployment::Deployment;
+use super::setup::UpgradeSetup;
 use crate::soak::compare::{self, Content, check_equal};
 use anyhow::{Context, Result, ensure};
 use std::ops::Range;
@@ -16,27 +16,27 @@ const COUNTER: &str = "holdfast:check:";
 const LIBRARY: &str = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
 
 /// Writes the data, so that half of it is in the base file of every AOF and half in commands.
-pub(super) fn populate(deployment: &Deployment) -> Result<()> {
-    write(deployment, 0..TAGS / 2)?;
-    for shard in deployment.wait_until_healthy()? {
-        let mut primary = deployment.servers[shard.primary].connect()?;
+pub(super) fn populate(setup: &UpgradeSetup) -> Result<()> {
+    write(setup, 0..TAGS / 2)?;
+    for shard in setup.wait_until_healthy()? {
+        let mut primary = setup.servers[shard.primary].connect()?;
         primary.write_bytes(&request(&["FUNCTION", "LOAD", LIBRARY]))?;
         ensure!(text(&primary.reply()?) == "lib", "FUNCTION LOAD failed");
     }
-    deployment.wait_for_replication()?;
-    for server in &deployment.servers {
+    setup.wait_for_replication()?;
+    for server in &setup.servers {
         server.query("BGREWRITEAOF")?;
         server.try_wait_for_info("aof_rewrite_scheduled", "0")?;
         server.try_wait_for_info("aof_rewrite_in_progress", "0")?;
     }
-    write(deployment, TAGS / 2..TAGS)
+    write(setup, TAGS / 2..TAGS)
 }
 
-fn write(deployment: &Deployment, tags: Range<u32>) -> Result<()> {
-    for shard in deployment.wait_until_healthy()? {
-        let mut primary = deployment.servers[shard.primary].connect()?;
+fn write(setup: &UpgradeSetup, tags: Range<u32>) -> Result<()> {
+    for shard in setup.wait_until_healthy()? {
+        let mut primary = setup.servers[shard.primary].connect()?;
         for tag in tags.clone() {
-            if !deployment.kind.is_cluster() {
+            if !setup.kind.is_cluster() {
                 primary.query(&format!("SELECT {}", tag % 2))?;
             }
             // Another shard has this tag.
@@ -74,13 +74,13 @@ fn commands(tag: u32) -> Vec<String> {
 }
 
 /// Reads the data of all primaries, and checks that each replica has the same as its primary.
-pub(super) fn read(deployment: &Deployment) -> Result<Content> {
+pub(super) fn read(setup: &UpgradeSetup) -> Result<Content> {
     let mut all = Content::new();
-    for (number, shard) in deployment.wait_for_replication()?.iter().enumerate() {
-        let content = |server| read_server(&deployment.servers[server], number);
+    for (number, shard) in setup.wait_for_replication()?.iter().enumerate() {
+        let content = |server| read_server(&setup.servers[server], number);
         let primary = content(shard.primary)?;
         for replica in &shard.replicas {
-            let port = deployment.servers[*replica].port;
+            let port = setup.servers[*replica].port;
             check_equal(&primary, &content(*replica)?)
                 .with_context(|| format!("replica {port}"))?;
         }

@@ -15,7 +15,7 @@ use testkit::{Server, eventually, ports, retry};
 const KEYS: usize = 2_900_000;
 const VALUE_LEN: usize = 1000;
 const WRITES_PER_SECOND: u32 = 20_000;
-/// [`Deployment`] turns snapshots off.
+/// [`Deployment::start_for_measurement`] turns snapshots off.
 const DEFAULT_SAVE_POINTS: &str = "save 3600 1 300 100 60 10000";
 
 fn info(server: &Server, section: &str, field: &str) -> Result<u64> {
@@ -24,12 +24,15 @@ fn info(server: &Server, section: &str, field: &str) -> Result<u64> {
 
 impl Bench {
     pub(super) fn rolling_restart(&mut self) -> Result<()> {
-        let mut set = Deployment::start(Path::new(&self.program.command[0]), DEFAULT_SAVE_POINTS)?;
+        let mut set = Deployment::start_for_measurement(
+            Path::new(&self.program.command[0]),
+            DEFAULT_SAVE_POINTS,
+        )?;
         let value = noise(VALUE_LEN);
-        fill(&set.servers[set.primary()?], (KEYS, f64::INFINITY), |number| {
+        fill(&set.servers[set.try_primary()?], (KEYS, f64::INFINITY), |number| {
             request(&[&b"SET"[..], number, &value])
         })?;
-        set.settle()?;
+        set.try_settle()?;
         ensure!(info(&set.servers[0], "memory", "used_memory")? >= 3_000_000_000, "too few keys");
         let (peers, port) = (Vec::from_iter(set.servers.iter().map(at)), ports::reserve());
         let _proxy =
@@ -67,8 +70,9 @@ impl Bench {
         server.process.signal(Signal::TERM);
         ensure!(server.process.try_wait()?.success(), "{}", server.process.log_tail());
         server.try_restart()?;
-        let backlog = info(&set.servers[set.primary()?], "replication", "repl_backlog_histlen")?;
-        set.settle()?;
+        let backlog =
+            info(&set.servers[set.try_primary()?], "replication", "repl_backlog_histlen")?;
+        set.try_settle()?;
         let log = set.servers[index].process.log();
         ensure!(log.contains("Successful partial resync") && !log.contains("Full resync"), "{log}");
         let seconds = format!("{:.1}", began.elapsed().as_secs_f64());

@@ -38,32 +38,32 @@ impl Role {
     }
 }
 
-/// See the module's documentation. What runs ends when it is dropped.
-pub(super) struct Deployment {
-    running: BTreeMap<(Host, Role), Process>,
+/// The processes of a layout, which end when it is dropped.
+pub(super) struct RunningLayout {
+    processes: BTreeMap<(Host, Role), Process>,
     pub(super) lan: Arc<Lan>,
     pub(super) layout: &'static Layout,
     dir: TestDir,
 }
 
-impl Deployment {
+impl RunningLayout {
     /// Starts all that a layout has; `prepare` may change the copy of its files before.
     pub(super) fn start(
         layout: &'static Layout,
         prepare: impl FnOnce(&Path) -> Result<()>,
     ) -> Result<Self> {
         let lan = Arc::new(Lan::of(&[Host::A, Host::B, Host::C, Host::D])?);
-        let mut deployment =
-            Deployment { running: BTreeMap::new(), lan, layout, dir: TestDir::new() };
+        let mut running =
+            RunningLayout { processes: BTreeMap::new(), lan, layout, dir: TestDir::new() };
         let example = tree::root().join("examples/sentinel").join(layout.name).join(".");
-        run_checked(Command::new("cp").arg("-r").arg(example).arg(deployment.dir.data()))?;
-        prepare(&deployment.dir.data())?;
+        run_checked(Command::new("cp").arg("-r").arg(example).arg(running.dir.data()))?;
+        prepare(&running.dir.data())?;
         for (hosts, kind) in [(layout.servers, Role::Server), (layout.sentinels, Role::Sentinel)] {
             for host in hosts {
-                deployment.run(*host, kind)?;
+                running.run(*host, kind)?;
             }
         }
-        Ok(deployment)
+        Ok(running)
     }
 
     fn run(&mut self, host: Host, kind: Role) -> Result<()> {
@@ -71,7 +71,7 @@ impl Deployment {
         let program = holdfast_command(&[kind.name(), &format!("{}.conf", kind.name())]);
         let mut command = self.lan.command(host, &program);
         let process = Process::spawn_logged(command.current_dir(&dir), &dir.join("log"))?;
-        self.running.insert((host, kind), process);
+        self.processes.insert((host, kind), process);
         Ok(())
     }
 
@@ -79,7 +79,7 @@ impl Deployment {
     pub(super) fn inject(&mut self, fault: Fault) -> Result<()> {
         match fault {
             Fault::Killed(host, kind) => {
-                self.running.remove(&(host, kind)).map(drop).context("it does not run")
+                self.processes.remove(&(host, kind)).map(drop).context("it does not run")
             }
             Fault::CutOff(host) => self.lan.unplug(host),
             Fault::Apart(hosts) => self.lan.part(hosts),

@@ -1,11 +1,11 @@
-//! A running deployment of any topology, and the checks that end every procedure.
+//! The running processes of any topology, and the checks that end every procedure.
 
 use super::connection::{connect, field};
 use super::dataset::{self, SLOTS};
 use super::node::Node;
-use super::writer::Writer;
-use super::{cluster, is_lossless, lossless, sentinel, wait_for};
+use super::{cluster, is_lossless, lossless, sentinel, wait_for, writer};
 use anyhow::{Context, Result, ensure};
+use testkit::RunningWriters;
 use testkit::client::show;
 use testkit::connection::Connection;
 
@@ -19,26 +19,27 @@ pub(crate) enum Topology {
     Cluster,
 }
 
-/// A primary and its running replicas, as indexes into [`Deployment::servers`].
+/// A primary and its running replicas, as indexes into [`Setup::servers`].
 pub(crate) struct Shard {
     pub(crate) primary: usize,
     pub(crate) replicas: Vec<usize>,
     pub(crate) slots: Vec<u16>,
 }
 
-pub(crate) struct Deployment {
+/// Populated servers, their Sentinels, and a client that writes to them.
+pub(crate) struct Setup {
     pub(crate) topology: Topology,
-    pub(crate) writer: Writer,
+    pub(crate) writer: RunningWriters,
     pub(crate) servers: Vec<Node>,
     pub(crate) sentinels: Vec<Node>,
     /// Whether the initial keys should still exist.
     pub(crate) has_dataset: bool,
 }
 
-impl Deployment {
+impl Setup {
     /// A populated one with default settings.
     pub(crate) fn start(topology: Topology) -> Self {
-        Deployment::with(topology, "127.0.0.1", "", "")
+        Setup::with(topology, "127.0.0.1", "", "")
     }
 
     /// One whose primary is known as `host`, with further directives for servers and Sentinels.
@@ -62,18 +63,18 @@ impl Deployment {
             Topology::Sentinel => ports(&sentinels),
             _ => ports(&servers),
         };
-        let writer = Writer::start(topology, seeds);
-        let deployment = Deployment { topology, writer, servers, sentinels, has_dataset: true };
+        let writer = writer::start(topology, seeds);
+        let setup = Setup { topology, writer, servers, sentinels, has_dataset: true };
         if is_lossless() && topology != Topology::Cluster {
-            wait_for("the deployment to form", || deployment.agreed_shards());
-            deployment.enable_lossless();
+            wait_for("the replicas to connect", || setup.agreed_shards());
+            setup.enable_lossless();
         }
-        for shard in deployment.settle() {
-            let mut connection = deployment.connect(shard.primary);
+        for shard in setup.settle() {
+            let mut connection = setup.connect(shard.primary);
             dataset::populate(&mut connection, &shard.slots);
         }
-        deployment.writer.wait_for_writes();
-        deployment
+        setup.wait_for_writes();
+        setup
     }
 
     pub(crate) fn connect(&self, server: usize) -> Connection {
@@ -88,7 +89,7 @@ impl Deployment {
     /// Waits until every running process is in service and all agree on the roles.
     #[track_caller]
     pub(crate) fn settle(&self) -> Vec<Shard> {
-        wait_for("the deployment to settle", || {
+        wait_for("the servers to settle", || {
             let shards = self.agreed_shards()?;
             if is_lossless() {
                 lossless::check(self, &shards)?;
@@ -159,9 +160,9 @@ impl Deployment {
     pub(crate) fn verify(&self) {
         self.settle();
         self.writer.resume();
-        self.writer.wait_for_writes();
+        self.wait_for_writes();
         let shards = self.quiesce();
-        let written = self.writer.acknowledged();
+        let written = self.writer.keys();
         for shard in &shards {
             let mut reads = reads_of(&written, shard, |key| key.into());
             for (read, reply) in shard.slots.iter().flat_map(|slot| dataset::reads(*slot)) {

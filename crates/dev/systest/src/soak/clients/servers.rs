@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 use testkit::connection::{Address, Connection, field};
+use testkit::deployment::check_settled;
 use testkit::{Process, Program, TestDir, eventually};
 
 pub(in crate::soak) const HOSTS: [Host; 4] = [Host::A, Host::B, Host::C, CLIENT];
@@ -54,7 +55,7 @@ impl Fault {
     }
 }
 
-pub(in crate::soak) struct Site<'l> {
+pub(in crate::soak) struct ProxiedServers<'l> {
     lan: &'l Lan,
     topology: Topology,
     /// The program of the servers.
@@ -67,7 +68,7 @@ pub(in crate::soak) struct Site<'l> {
     dir: TestDir,
 }
 
-impl<'l> Site<'l> {
+impl<'l> ProxiedServers<'l> {
     /// Returns when the proxy accepts writes.
     pub(super) fn start(lan: &'l Lan, holdfast: &Path, topology: Topology) -> Result<Self> {
         Self::start_in(lan, holdfast, topology, (TestDir::new(), None))
@@ -91,24 +92,27 @@ impl<'l> Site<'l> {
         let is_valkey = topology == Topology::Valkey;
         let program = if is_valkey { Program::Valkey.locate()? } else { holdfast.into() };
         let (servers, others) = (Vec::new(), Vec::new());
-        let mut site = Site { lan, topology, program, servers, others, disk, dir };
+        let mut proxied = ProxiedServers { lan, topology, program, servers, others, disk, dir };
         for server in SERVERS {
-            fs::create_dir(site.dir.file(&server.to_string()))?;
-            fs::write(site.dir.file(&format!("{server}/server.conf")), site.directives(server))?;
-            site.servers.push(site.spawn_server(server)?);
+            fs::create_dir(proxied.dir.file(&server.to_string()))?;
+            fs::write(
+                proxied.dir.file(&format!("{server}/server.conf")),
+                proxied.directives(server),
+            )?;
+            proxied.servers.push(proxied.spawn_server(server)?);
         }
-        site.settle()?;
+        proxied.settle()?;
         let mut proxy = Command::new(holdfast);
         if is_valkey {
-            SERVERS.into_iter().try_for_each(|server| site.start_sentinel(server))?;
-            proxy.args(["proxy", "--sentinel", &site.addresses(SENTINEL_PORT).join(",")]);
+            SERVERS.into_iter().try_for_each(|server| proxied.start_sentinel(server))?;
+            proxy.args(["proxy", "--sentinel", &proxied.addresses(SENTINEL_PORT).join(",")]);
         } else {
-            proxy.args(["proxy", "--deployment", &site.addresses(PORT).join(",")]);
+            proxy.args(["proxy", "--deployment", &proxied.addresses(PORT).join(",")]);
         }
-        site.others.push(site.spawn(CLIENT, &proxy, "proxy")?);
-        site.settle()?;
+        proxied.others.push(proxied.spawn(CLIENT, &proxy, "proxy")?);
+        proxied.settle()?;
         eventually("the proxy serves", || Connection::open(PORT)?.query("SET ready 1").map(drop))?;
-        Ok(site)
+        Ok(proxied)
     }
 
     fn addresses(&self, port: u16) -> [String; 3] {
@@ -192,8 +196,7 @@ impl<'l> Site<'l> {
         let info = self.info(server, PORT)?;
         ensure!(field(&info, "master_link_status") != Some("down"), "a link is down");
         if self.topology != Topology::Valkey {
-            let state = ["deployment_state", "deployment_ready"].map(|name| field(&info, name));
-            ensure!(state == [Some("ok"), Some("1")], "server {server}: {state:?}");
+            check_settled(&info).with_context(|| format!("server {server}"))?;
         } else if !self.others.is_empty() {
             let info = self.info(server, SENTINEL_PORT)?;
             ensure!(info.contains("status=ok") && info.contains("slaves=2,sentinels=3"), "{info}");

@@ -5,16 +5,13 @@ use rustix::process::Signal;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use testkit::connection::{check_field, field};
+use testkit::connection::field;
+use testkit::deployment::{PASSWORD, PROXY_OFFSET, check_settled};
 use testkit::replication::{self, Shard};
 use testkit::{
-    Program, Server, ServerOptions, eventually, holdfast, lossless, ports, run_checked,
+    Deployment, Program, Server, ServerOptions, eventually, holdfast, lossless, run_checked,
     try_wait_until,
 };
-
-const PASSWORD: &str = "secret";
-/// From a client port to its `proxy-port`.
-const PROXY_OFFSET: u16 = 6;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -42,14 +39,15 @@ impl Kind {
     }
 }
 
-pub(super) struct Deployment {
+/// The processes whose executable is replaced.
+pub(super) struct UpgradeSetup {
     pub(super) kind: Kind,
     pub(super) servers: Vec<Server>,
     pub(super) sentinels: Vec<Server>,
     is_lossless: bool,
 }
 
-impl Deployment {
+impl UpgradeSetup {
     /// Sets it up with this executable and its own tools.
     pub(super) fn start(kind: Kind, executable: &Path) -> Result<Self> {
         let options = || {
@@ -57,37 +55,36 @@ impl Deployment {
             options.executable = Some(executable.into());
             options
         };
-        let server_options = |more: &str| {
-            let text = format!("requirepass {PASSWORD}\nmasterauth {PASSWORD}\nappendonly yes");
-            options().config(&format!("{text}\n{more}"))
-        };
-        let server = |more: &str| server_options(more).try_start();
+        let common = format!("requirepass {PASSWORD}\nmasterauth {PASSWORD}\nappendonly yes");
+        let server = |more: &str| options().config(&format!("{common}\n{more}")).try_start();
         let is_lossless = kind.is_declared();
-        let mut deployment =
-            Deployment { kind, servers: Vec::new(), sentinels: Vec::new(), is_lossless };
+        let mut setup =
+            UpgradeSetup { kind, servers: Vec::new(), sentinels: Vec::new(), is_lossless };
         if kind.is_declared() {
-            for (port, directives) in declare(kind) {
-                deployment.servers.push(server_options(&directives).port(port).try_start()?);
-            }
+            let cluster = "cluster-enabled yes\ndeployment-shards 3\ndeployment-replicas 1";
+            let (count, shape) = if kind.is_cluster() { (6, cluster) } else { (3, "") };
+            let mut deployment = Deployment::declare(count, &format!("{common}\n{shape}"));
+            deployment.executable = Some(executable.into());
+            setup.servers = deployment.try_start()?.servers;
         } else if kind == Kind::Cluster {
             let nodes = (0..6).map(|_| server("cluster-enabled yes"));
-            deployment.servers = nodes.collect::<Result<_>>()?;
+            setup.servers = nodes.collect::<Result<_>>()?;
             let mut create = Command::new(executable);
-            create.args(["cluster", "create"]).args(deployment.servers.iter().map(address));
+            create.args(["cluster", "create"]).args(setup.servers.iter().map(address));
             run_checked(create.args(["--cluster-replicas", "1", "--cluster-yes", "-a", PASSWORD]))?;
         } else {
             let primary = server("")?;
             let at = format!("127.0.0.1 {}", primary.port);
             let replica = || server(&format!("replicaof {at}"));
-            deployment.servers = vec![primary, replica()?, replica()?];
+            setup.servers = vec![primary, replica()?, replica()?];
             let text = format!(
                 "requirepass {PASSWORD}\nsentinel monitor db {at} 2\n\
                  sentinel auth-pass db {PASSWORD}"
             );
             let sentinels = (0..3).map(|_| options().sentinel(&text).try_start());
-            deployment.sentinels = sentinels.collect::<Result<_>>()?;
+            setup.sentinels = sentinels.collect::<Result<_>>()?;
         }
-        Ok(deployment)
+        Ok(setup)
     }
 
     /// Enables lossless mode with this executable's tool, and shortens the timeouts.
@@ -211,9 +208,7 @@ impl Deployment {
             lossless::check_complete(&self.servers)?;
         }
         for server in self.servers.iter().filter(|_| self.kind.is_declared()) {
-            let info = server.query("INFO deployment")?;
-            check_field(&info, "deployment_state", "ok")?;
-            check_field(&info, "deployment_ready", "1")?;
+            check_settled(&server.query("INFO deployment")?)?;
         }
         if self.kind.is_cluster() {
             ensure!(shards.len() == 3, "{} primaries", shards.len());
@@ -241,17 +236,6 @@ impl Deployment {
         }
         Ok(shards)
     }
-}
-
-/// The port and the directives of each server of a replica set or self-managing cluster.
-fn declare(kind: Kind) -> Vec<(u16, String)> {
-    let cluster = "cluster-enabled yes\ndeployment-shards 3\ndeployment-replicas 1";
-    let (count, shape) = if kind.is_cluster() { (6, cluster) } else { (3, "") };
-    let first = ports::reserve_range(2 * PROXY_OFFSET);
-    let peers = Vec::from_iter((first..first + count).map(|port| format!("127.0.0.1:{port}")));
-    let common = format!("deployment-name shop\ndeployment-peers {}\n{shape}", peers.join(" "));
-    let server = |port: u16| (port, format!("{common}\nproxy-port {}", port + PROXY_OFFSET));
-    (first..first + count).map(server).collect()
 }
 
 /// Shuts a process down as a service manager does, and starts this executable in its place.

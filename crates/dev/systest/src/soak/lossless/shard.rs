@@ -83,8 +83,8 @@ impl Layout {
     }
 }
 
-/// See the module's documentation. Dropping it ends its processes.
-pub(super) struct Deployment<'a> {
+/// The shard that gets the faults, and the processes around it. Dropping it ends them all.
+pub(super) struct TestedShard<'a> {
     pub(super) lan: &'a Lan,
     pub(super) layout: Layout,
     /// The tested shard.
@@ -97,15 +97,15 @@ pub(super) struct Deployment<'a> {
     first_port: u16,
 }
 
-impl Deployment<'_> {
+impl TestedShard<'_> {
     /// Sets up a layout, and runs `work` on [`TEST_HOST`]. Prints diagnostics after a failure.
     pub(super) fn run<T: Send>(
         layout: Layout,
-        work: impl FnOnce(&mut Deployment<'_>) -> Result<T> + Send,
+        work: impl FnOnce(&mut TestedShard<'_>) -> Result<T> + Send,
     ) -> Result<T> {
         // Ports can only be reserved outside the namespaces.
         let (lan, first_port) = (&Lan::of(&HOSTS)?, ports::reserve_range(6));
-        let mut deployment = Deployment {
+        let mut shard = TestedShard {
             lan,
             layout,
             servers: Vec::new(),
@@ -114,8 +114,8 @@ impl Deployment<'_> {
             first_port,
         };
         lan.inside(TEST_HOST, || {
-            let result = deployment.form().and_then(|()| work(&mut deployment));
-            result.inspect_err(|_| println!("{}", deployment.diagnostics()))
+            let result = shard.form().and_then(|()| work(&mut shard));
+            result.inspect_err(|_| println!("{}", shard.diagnostics()))
         })
     }
 
