@@ -131,10 +131,10 @@ fn changes(rng: &mut SimRng, layout: &Layout) -> Vec<Option<(Change, Span)>> {
             is_on = true;
             Some(Change::Enable)
         }
+        _ if layout.single => None,
         // A paused manager replaces no witness, and adopts no server.
         0..=11 if layout.is_resharded => None,
         0..=6 => Some(Change::LoseWitnessFile(rng.below(layout.servers))),
-        _ if layout.single => None,
         7..=11 => {
             is_on = false;
             Some(Change::Disable)
