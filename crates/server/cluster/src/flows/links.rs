@@ -102,8 +102,7 @@ impl Cluster {
         of_it.sort();
         of_it.pop();
         for (_, conn) in &of_it {
-            self.links.open.remove(conn);
-            out.close(*conn);
+            self.drop_conn(now, *conn, out);
         }
         self.check_link_after_restart(now, header, !of_it.is_empty(), out);
     }
@@ -143,8 +142,7 @@ impl Cluster {
         let conns: Vec<ConnId> =
             self.links.open.iter().filter(silent).map(|(conn, _)| *conn).collect();
         for conn in conns {
-            self.links.open.remove(&conn);
-            out.close(conn);
+            self.drop_conn(now, conn, out);
         }
     }
 

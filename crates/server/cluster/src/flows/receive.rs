@@ -114,8 +114,8 @@ impl Cluster {
             out.log(Level::Verbose, format_args!("{text} {}", member.id()));
             self.send_heartbeat(now, original, HeartbeatKind::Ping, 0, out);
         }
-        self.links.open.remove(&conn);
-        out.close(conn);
+        // This may be the link to another member, whose address the process has taken.
+        self.drop_conn(now, conn, out);
         true
     }
 

@@ -329,3 +329,21 @@ fn a_forgotten_node_stays_once_it_is_met_again_and_until_it_is_forgotten_again()
     assert_eq!(rig.say(1, &format!("FORGET {id}")), "+OK");
     rig.wait("the new removal spreads", Span::secs(5), |rig| !knows(rig, 0));
 }
+
+/// Connection IDs are reused, so a link that stays on record becomes that of another member.
+#[test]
+fn the_link_to_an_address_that_a_clone_has_taken_is_closed_for_its_member() {
+    let mut rig = Rig::running(1);
+    let replaced = rig.id(5);
+    rig.kill(5);
+    rig.world.copy_disk(rig.servers[0].host, rig.servers[5].host);
+    rig.restart(5);
+    rig.run(Span::secs(1));
+    rig.kill(5);
+    rig.run(Span::millis(200));
+    for index in 1..5 {
+        let topology = rig.topology(index);
+        let member = topology.nodes.iter().find(|node| node.id.to_string() == replaced).unwrap();
+        assert!(!member.linked, "server {index}");
+    }
+}
