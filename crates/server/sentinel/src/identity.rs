@@ -12,7 +12,11 @@ use machine::{Instant, Level, Out};
 impl Sentinel {
     /// Adds the replicas that the primary has listed in INFO. A host name waits for its address.
     pub(crate) fn discover_replicas(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
-        for (host, port) in group.primary.info.replicas.clone() {
+        let info = &group.primary.info;
+        // A deployment may have elected another primary before this Sentinel knew any replica.
+        let elected = info.primary.iter().filter(|_| info.lossless.is_some());
+        let elected = elected.map(|primary| (primary.host.clone(), primary.port));
+        for (host, port) in Vec::from_iter(info.replicas.iter().cloned().chain(elected)) {
             if Address::accept(&host, port, self.settings.resolve_names).is_none() {
                 continue;
             }

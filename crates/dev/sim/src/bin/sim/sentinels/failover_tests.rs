@@ -44,6 +44,24 @@ fn each_kind_of_silence_costs_one_lease() {
 }
 
 #[test]
+fn sentinels_that_are_given_a_replica_of_a_deployment_find_its_primary() {
+    let mut site = three_hosts(1);
+    let successor = fail(&mut site, 0, lose_power);
+    repair(&mut site, 0);
+    for sentinel in site.sentinels() {
+        site.request(sentinel, &format!("SENTINEL REMOVE {}", programs::GROUP)).unwrap();
+    }
+    for sentinel in site.sentinels() {
+        let monitor = format!("SENTINEL MONITOR {} {} {PORT} 2", programs::GROUP, ip(0));
+        site.request(sentinel, &monitor).unwrap();
+    }
+    site.run(Span::secs(20)).unwrap();
+    for sentinel in site.sentinels() {
+        assert_eq!(site.programs[sentinel].reported_primary(), Some(successor));
+    }
+}
+
+#[test]
 fn the_replica_with_the_best_priority_takes_over() {
     for (server, priority, expected) in [(1, 10, 1), (2, 10, 2), (1, 0, 2), (2, 0, 1)] {
         let mut site = three_hosts(1);
