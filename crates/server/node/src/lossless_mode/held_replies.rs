@@ -14,6 +14,8 @@ use store::table::Hash;
 const MAX_BYTES: u64 = 32 << 20;
 /// A batch that has waited for this long is unlikely to be committed soon.
 const STUCK: Span = Span::secs(2);
+/// A longer time between two iterations means that this node has not been running.
+const STALL: Span = Span::secs(1);
 /// How long a reader of the replication stream may take for the largest burst of writes.
 const BURST_TIME: Span = Span::secs(60);
 
@@ -32,6 +34,10 @@ pub(crate) struct HeldReplies {
     end: u64,
     /// The most bytes that were recently uncommitted at once, and when.
     burst: (u64, Instant),
+    /// When the last iteration ended.
+    last_iteration: Instant,
+    /// When this node last continued after a stall.
+    resumed: Instant,
     is_stuck: bool,
     pressure: Backpressure,
 }
@@ -48,6 +54,8 @@ impl Default for HeldReplies {
             readers: Vec::new(),
             end: 0,
             burst: (0, Instant(0)),
+            last_iteration: Instant(0),
+            resumed: Instant(0),
             is_stuck: false,
             pressure: Backpressure::new(Awaited::HeldReplies, MAX_BYTES, warning),
         }
@@ -187,6 +195,9 @@ impl HeldReplies {
             self.readers.iter().for_each(|conn| out.gate_queued(*conn, barrier));
         }
         self.readers.clear();
+        if now.since(std::mem::replace(&mut self.last_iteration, now)) > STALL {
+            self.resumed = now;
+        }
         let written = end.saturating_sub(std::mem::replace(&mut self.end, end));
         if self.batches.is_open() {
             self.batches.retain(written);
@@ -217,7 +228,9 @@ impl HeldReplies {
 
     /// Starts or ends the backpressure, and notices a batch that is stuck.
     pub(crate) fn update(&mut self, sessions: &mut Sessions, now: Instant, out: &mut Out) {
-        self.is_stuck = self.wait(now) >= STUCK;
+        // After its own stall, this node has yet to read the acknowledgements that have arrived.
+        let has_listened = self.is_stuck || now.since(self.resumed) >= STUCK;
+        self.is_stuck = self.wait(now) >= STUCK && has_listened;
         self.pressure.update(self.batches.bytes(), sessions, out);
     }
 

@@ -188,7 +188,8 @@ fn a_demoted_primary_confirms_no_watch_although_it_lags() {
     assert_eq!(d.ask(1, "INCR old"), ":2");
     watcher.borrow_mut().outgoing.push_back(line("EXEC"));
     d.world.run_for(Span::millis(100));
-    assert_eq!(replies(&watcher), ["OK", "OK", "(null)"]);
+    // The demotion has closed the connection, and EXEC arrives on a new one.
+    assert_eq!(replies(&watcher), ["OK", "OK", "-ERR EXEC without MULTI"]);
 }
 
 #[test]
