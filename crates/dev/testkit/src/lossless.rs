@@ -10,6 +10,7 @@ const KEPT: [&str; 4] =
 
 /// Declares these shards' servers as the deployment `name`, with further witnesses that get no
 /// data, and waits for the manager. Unlike `holdfast lossless enable`, it keeps the persistence.
+/// The longest lease keeps the primaries in their roles while other tests use the CPUs.
 pub fn enable(name: &str, shards: usize, servers: &[&Server], witnesses: &[&Server]) -> Result<()> {
     // Among equals, the manager chooses the first peers as witnesses.
     let all = [witnesses, servers].concat();
@@ -24,6 +25,7 @@ pub fn enable(name: &str, shards: usize, servers: &[&Server], witnesses: &[&Serv
         }
         let directives = [
             ["CONFIG", "SET"],
+            ["lossless-lease", "3000"],
             ["deployment-name", name],
             ["deployment-peers", &peers],
             ["deployment-shards", &shards],

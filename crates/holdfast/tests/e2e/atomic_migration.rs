@@ -98,6 +98,9 @@ impl Pair {
         let replicas = [&self.source, &self.target].map(|primary| self.add_replica(primary));
         let ([first, second], spare) = (replicas, node(&[]).start());
         let all = [&first, &second, &spare, &self.source, &self.target];
+        for server in all {
+            ok(server, "CONFIG SET cluster-allow-replica-migration no");
+        }
         lossless::enable("shop", 2, &all, &[]).expect("a deployment");
         for server in all {
             ok(server, "CONFIG SET deployment-paused yes");
@@ -505,7 +508,6 @@ fn the_first_import_of_a_lossless_shard_waits_for_its_in_sync_set() {
 fn a_lossless_shard_without_slots_imports_after_it_has_lost_its_files() {
     let pair = Pair::start(&[]);
     let [_first, _second, mut empty] = pair.enable_lossless();
-    ok(&empty, "CONFIG SET cluster-allow-replica-migration no");
     ok(&pair.source, "SET {b}key 1");
     assert_eq!(migrate(&pair.source, &empty), "success");
     assert_eq!(migrate(&empty, &pair.source), "success");

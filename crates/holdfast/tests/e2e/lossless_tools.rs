@@ -12,7 +12,7 @@ use serde_json::Value;
 use std::fs;
 use testkit::client::{Client, show};
 use testkit::lossless::enable;
-use testkit::{Program, Server, ServerOptions, cluster, ports, wait_until};
+use testkit::{Program, Server, ServerOptions, cluster, ports, until, wait_until};
 
 const ON: (i32, &str) = (0, "Lossless mode is on.");
 
@@ -49,9 +49,13 @@ fn a_primary_keeps_its_shard_on_another_port() {
 
 #[test]
 fn other_cluster_nodes_get_a_message_only_after_the_write_before_it_is_committed() {
-    let up = Up::with(&["--lossless"]);
-    let [mut writer, mut other, mut subscriber] =
-        [0, 0, 1].map(|node| Client::connect(up.port + node));
+    let up = Up::with(&["--lossless", "--", "--lossless-lease", "3000"]);
+    let takes_key = |port: &u16| Client::connect(*port).line("SET b 0") == "+OK";
+    let owner = until("a primary", || (up.port..up.port + NODES).find(takes_key));
+    let is_other_primary =
+        |port: &u16| *port != owner && Client::connect(*port).info("role") == "master";
+    let neighbour = (up.port..up.port + NODES).find(is_other_primary).expect("another primary");
+    let [mut writer, mut other, mut subscriber] = [owner, owner, neighbour].map(Client::connect);
     assert_eq!(subscriber.line("SUBSCRIBE news"), "[subscribe news :1]");
     assert_eq!(other.line("CONFIG SET min-replicas-to-write 1"), "+OK");
     let replica: u16 = other.info("lossless_copy1").rsplit('=').next().unwrap().parse().unwrap();

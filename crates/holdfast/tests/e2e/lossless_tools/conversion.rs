@@ -21,7 +21,7 @@ const OFF: (i32, &str) = (0, "Lossless mode is off.");
 /// A primary and two replicas whose configuration files have these lines.
 fn replicated(lines: &str) -> [Server; 3] {
     let start = |more: &str| {
-        let text = format!("repl-diskless-sync-delay 0\n{lines}\n{more}");
+        let text = format!("repl-diskless-sync-delay 0\nlossless-lease 3000\n{lines}\n{more}");
         ServerOptions::new(Program::Holdfast).config(&text).start()
     };
     let primary = start("");

@@ -5,10 +5,11 @@ use crate::support::admin::Nodes;
 use crate::support::dashboard::{column, doctor, local};
 use crate::support::lossless_tools::{lossless, primary, replica};
 use serde_json::Value;
+use std::process::Command;
 use testkit::client::Client;
 use testkit::lossless::enable;
 use testkit::{Fault, Faults, Outcome, Program, Server, ServerOptions};
-use testkit::{holdfast_command, ports, until};
+use testkit::{holdfast_command, ports, until, wait_until};
 
 /// A primary and its replica with an AOF and the key `old`, and their witnesses.
 fn shard() -> (Server, Server, [Server; 3]) {
@@ -27,6 +28,30 @@ fn shard() -> (Server, Server, [Server; 3]) {
 #[track_caller]
 fn wait_for(server: &Server, field: &str, value: &str) {
     until(field, || (server.client().info(field) == value).then_some(()));
+}
+
+/// Runs `holdfast lossless recover` with these options. A server that has lost the majority may
+/// begin to doubt its users at any time, so each attempt first trusts the survivors.
+fn recover_without_majority(options: &str, seed: u16, survivors: &[&Server]) -> String {
+    until("a recovery", || {
+        for server in survivors {
+            trust(server);
+        }
+        let outcome = Outcome::of(&mut recover_command(options, seed));
+        (outcome.code == Some(0)).then_some(outcome.stdout)
+    })
+}
+
+/// Returns whether the server has doubted its users.
+fn trust(server: &Server) -> bool {
+    let outcome = Outcome::of(&mut holdfast_command(&["lossless", "trust", &local(server.port)]));
+    outcome.stdout.contains("trusts its users")
+}
+
+fn recover_command(options: &str, seed: u16) -> Command {
+    let mut command = holdfast_command(&["lossless", "recover", "--yes", "--witnesses-lost"]);
+    command.args(options.split_whitespace()).arg(local(seed));
+    command
 }
 
 /// The plan for the only shard that is down.
@@ -114,7 +139,9 @@ fn a_shard_without_witnesses_continues_in_a_new_generation() {
             wait_for(server, "lossless_witnesses_reachable", "1");
         }
         lossless("recover --yes", replica.port, (1, "add --witnesses-lost"));
-        lossless("recover --yes --witnesses-lost", replica.port, (0, "is its only witness"));
+        let output =
+            recover_without_majority("", replica.port, &[survivor, &replica, &witnesses[0]]);
+        assert!(output.contains("is its only witness"), "{output}");
         assert_eq!(survivor.client().line("INCR old"), ":2");
         until("the replica has it", || (replica.client().line("GET old") == "2").then_some(()));
         assert!(replica.client().info("lossless_generation").starts_with("1."));
@@ -159,13 +186,15 @@ fn sweep_recovery(fault: Fault) {
         !is_probe && commands.iter().any(|command| request.starts_with(command))
     };
     faults.sweep(fault, is_change, |round| {
-        let ([(best, best_relay), (late, late_relay)], _witness) = remnant_behind_relays(&faults);
-        let line = format!("recover --yes --witnesses-lost --also {}", local(best_relay.port));
-        let mut command = holdfast_command(&["lossless"]);
-        command.args(line.split(' ')).arg(local(late_relay.port));
-        let first = round.run(|| Outcome::of(&mut command));
+        let ([(best, best_relay), (late, late_relay)], witness) = remnant_behind_relays(&faults);
+        let (survivors, options) =
+            ([&best, &late, &witness], format!("--also {}", local(best_relay.port)));
+        for server in survivors {
+            wait_until("it is trusted", || trust(server));
+        }
+        let first = round.run(|| Outcome::of(&mut recover_command(&options, late_relay.port)));
         if first.code != Some(0) {
-            lossless(&line, late_relay.port, (0, ""));
+            recover_without_majority(&options, late_relay.port, &survivors);
         }
         assert_eq!(best.client().line("INCR late"), ":2");
         until("the other copy follows", || (late.client().line("GET late") == "2").then_some(()));
@@ -202,7 +231,9 @@ fn a_cluster_whose_witnesses_are_silent_continues_in_a_new_generation() {
         wait_for(node, "lossless_witnesses_reachable", "1");
         wait_for(node, "lossless", "blocked");
     }
-    lossless("recover --yes --witnesses-lost", nodes.port, (0, "is its only witness"));
+    let output =
+        recover_without_majority("", nodes.port, &survivors.map(|index| &nodes.nodes[index]));
+    assert!(output.contains("is its only witness"), "{output}");
     let primaries =
         survivors.iter().filter(|index| nodes.nodes[**index].client().info("role") == "master");
     assert_eq!(nodes.keys(&Vec::from_iter(primaries.map(|index| *index as u16))), 200);
@@ -237,11 +268,9 @@ fn replace_running_primary(filter: i8) -> (Nodes, Client) {
     let mut old = Client::connect(kept.client().info("master_port").parse().unwrap());
     old.wait_for_info("lossless_serving", "0");
     old.ok(&format!("DEBUG DROP-CLUSTER-PACKET-FILTER {filter}"));
-    let line = format!("recover --yes --witnesses-lost --keep {}", local(kept.port));
-    let run =
-        || Outcome::of(holdfast_command(&["lossless"]).args(line.split(' ')).arg(local(port)));
-    // It refuses a plan during which another shard's lease has ended.
-    until("a recovery", || (run().code == Some(0)).then_some(()));
+    // It refuses a plan during which another shard's lease has ended, and is then repeated.
+    let keep = format!("--keep {}", local(kept.port));
+    recover_without_majority(&keep, port, &Vec::from_iter(&nodes.nodes));
     wait_for(kept, "lossless_serving", "1");
     (nodes, old)
 }
