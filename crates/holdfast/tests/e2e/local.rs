@@ -100,6 +100,8 @@ fn local_servers_start_stop_and_clean_up() {
     let pid = Client::connect(port).info("process_id");
     dir.good("local stop");
     assert!(!Path::new("/proc").join(pid).exists(), "it says that it has ended");
+    let (code, said) = dir.run("local call ping");
+    assert!(code == 1 && said.contains(&format!("failed on these ports: {port}, ")), "{said}");
     dir.good("local start");
     wait_until("the cluster serves again", || dir.is_ok());
     assert_eq!(dir.shape(), before);

@@ -353,12 +353,18 @@ impl Settings {
     }
 
     fn call(&self, command: &[&str]) -> Result<(), String> {
+        let mut failed = Vec::new();
         for port in self.ports() {
             let mut words = self.connection_options();
             words.extend(["-h", &self.host, "-p", &port.to_string()].map(String::from));
             words.extend(command.iter().map(|word| word.to_string()));
             let words: Vec<Vec<u8>> = words.into_iter().map(String::into_bytes).collect();
-            cli::main(&words);
+            if cli::main(&words) != ExitCode::SUCCESS {
+                failed.push(port.to_string());
+            }
+        }
+        if !failed.is_empty() {
+            return Err(format!("The command failed on these ports: {}.", failed.join(", ")));
         }
         Ok(())
     }
