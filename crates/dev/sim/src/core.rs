@@ -40,8 +40,8 @@ pub(crate) struct Host {
     pub(crate) disk: Disk,
     /// How far its wall clock is off, in microseconds.
     pub(crate) wall_offset: i64,
-    /// Bytes it has sent to other hosts.
-    pub(crate) sent: u64,
+    /// Bytes it has sent to other hosts, by the port that accepted the connection.
+    pub(crate) sent: BTreeMap<u16, u64>,
     /// The real time that its processes have run, once that is measured.
     pub(crate) cpu: Option<Duration>,
 }
@@ -137,7 +137,8 @@ impl Core {
         let jitter = if link.jitter > 0 { self.rng.between(0, link.jitter) } else { 0 };
         let size = if let Packet::Data(bytes) = &packet { bytes.len() as u64 } else { 0 };
         if source != target {
-            self.hosts[source.0].sent += size;
+            let port = self.network.streams[&stream].ends[1].address.port();
+            *self.hosts[source.0].sent.entry(port).or_default() += size;
         }
         let transfer = link.bandwidth.map_or(0, |b| size * 1_000_000_000 / b.max(1));
         let mut arrival = self.time + link.latency + jitter + transfer;

@@ -54,7 +54,7 @@ impl World {
             up: true,
             disk,
             wall_offset: 0,
-            sent: 0,
+            sent: BTreeMap::new(),
             cpu: None,
         });
         HostId(self.core.hosts.len() - 1)
@@ -142,7 +142,12 @@ impl World {
 
     /// How many bytes a host has sent to others.
     pub fn sent(&self, host: HostId) -> u64 {
-        self.core.hosts[host.0].sent
+        self.core.hosts[host.0].sent.values().sum()
+    }
+
+    /// How many of those bytes were sent on connections that `port` accepted, on any host.
+    pub fn sent_through(&self, host: HostId, port: u16) -> u64 {
+        self.core.hosts[host.0].sent.get(&port).copied().unwrap_or(0)
     }
 
     /// Starts to measure [`World::cpu`], with the log level of production.

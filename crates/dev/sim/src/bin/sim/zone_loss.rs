@@ -13,6 +13,7 @@ use wire::slot::{SLOTS, slot};
 use wire::value::Value;
 
 const ZONES: usize = 3;
+const BUS_PORT: u16 = PORT + 10_000;
 /// The one-way latency within a zone, and between zones.
 const LATENCIES: [Span; 2] = [Span::micros(100), Span::micros(500)];
 /// By then every shard must have acknowledged a write.
@@ -29,18 +30,33 @@ struct Zones {
     keys: Vec<(String, u16)>,
     /// How often each key has been incremented.
     writes: i64,
-    traffic: Vec<f64>,
+    traffic: Vec<Traffic>,
+}
+
+/// The bytes per second that an ordinary primary has sent in one phase.
+#[derive(Debug)]
+pub(crate) struct Traffic {
+    total: f64,
+    bus: f64,
+}
+
+/// What a group of nodes has sent and computed so far, on average.
+#[derive(Clone, Copy)]
+struct Usage {
+    sent: u64,
+    sent_on_bus: u64,
+    cpu: Duration,
 }
 
 /// Runs the experiment with about so many nodes, and prints the results as they come. Returns the
-/// bytes per second that a node has sent in each phase.
-pub(crate) fn run(nodes: usize) -> Outcome<Vec<f64>> {
+/// traffic of each phase.
+pub(crate) fn run(nodes: usize) -> Outcome<Vec<Traffic>> {
     let mut zones = Zones::start(nodes.div_ceil(2).max(ZONES));
     zones.write_all(Span::secs(30))?;
     zones.deployment.stop_polling();
     zones.deployment.adopt_with_witnesses()?;
     zones.deployment.world.run_for(Span::secs(3));
-    println!("per second            sent by a node   CPU   by a witness   CPU");
+    println!("per second            sent by a node   CPU   by a witness   CPU   on the bus");
     zones.measure("at rest", PERIOD, |_| Ok(()))?;
     zones.write_all(STEP)?;
     let lost: Vec<usize> =
@@ -110,8 +126,7 @@ impl Zones {
         let line = |server: usize| {
             let (shard, myself) =
                 (server % self.shards, if server == own { "myself," } else { "" });
-            let address =
-                format!("{}:{PORT}@{},,shard-id={}", ip(server), PORT + 10_000, id(shard));
+            let address = format!("{}:{PORT}@{BUS_PORT},,shard-id={}", ip(server), id(shard));
             let slots = format!("{}-{}", first_slot(shard), first_slot(shard + 1) - 1);
             let (role, slots, epoch) = match server == shard {
                 true => ("master -".into(), slots, shard + 1),
@@ -174,18 +189,24 @@ impl Zones {
         let world = &mut self.deployment.world;
         world.run_for(Span((begun + length.0).saturating_sub(world.time())));
         let seconds = (self.deployment.world.time() - begun) as f64 / 1e9;
-        self.traffic.push((self.usage()[0].0 - before[0].0) as f64 / seconds);
+        let after = self.usage();
+        let traffic = Traffic {
+            total: (after[0].sent - before[0].sent) as f64 / seconds,
+            bus: (after[0].sent_on_bus - before[0].sent_on_bus) as f64 / seconds,
+        };
         print!("{name:<20}");
-        for ((sent, cpu), (old_sent, old_cpu)) in self.usage().into_iter().zip(before) {
-            let (sent, cpu) = ((sent - old_sent) as f64 / 1e3, (cpu - old_cpu).as_secs_f64() * 1e3);
+        for (after, before) in after.into_iter().zip(before) {
+            let sent = (after.sent - before.sent) as f64 / 1e3;
+            let cpu = (after.cpu - before.cpu).as_secs_f64() * 1e3;
             print!("{:>10.0} kB {:>6.1} ms", sent / seconds, cpu / seconds);
         }
-        println!();
+        println!("{:>11.0}%", 100.0 * traffic.bus / traffic.total);
+        self.traffic.push(traffic);
         Ok(result)
     }
 
     /// What an ordinary primary, and one that is a witness, have sent and computed on average.
-    fn usage(&self) -> [(u64, Duration); 2] {
+    fn usage(&self) -> [Usage; 2] {
         [ZONES..self.shards, 0..ZONES].map(|servers| {
             let world = &self.deployment.world;
             let hosts = servers
@@ -193,7 +214,12 @@ impl Zones {
                 .map(|server| self.deployment.servers[server].host);
             let count = hosts.clone().count().max(1) as u32;
             let sent: u64 = hosts.clone().map(|host| world.sent(host)).sum();
-            (sent / u64::from(count), hosts.map(|host| world.cpu(host)).sum::<Duration>() / count)
+            let on_bus: u64 = hosts.clone().map(|host| world.sent_through(host, BUS_PORT)).sum();
+            Usage {
+                sent: sent / u64::from(count),
+                sent_on_bus: on_bus / u64::from(count),
+                cpu: hosts.map(|host| world.cpu(host)).sum::<Duration>() / count,
+            }
         })
     }
 }
@@ -203,6 +229,8 @@ mod tests {
     #[test]
     fn sixty_nodes_survive_the_loss_of_a_zone_without_flooding_the_bus() {
         let traffic = super::run(60).unwrap();
-        assert!(traffic.iter().all(|sent| *sent < 2.0 * traffic[0]), "{traffic:?}");
+        assert!(traffic.iter().all(|phase| phase.bus < 2.0 * traffic[0].bus), "{traffic:?}");
+        // The manager was in that zone, so all members poll each other until there is a new one.
+        assert!(traffic[2].total < 2.0 * traffic[0].total, "{traffic:?}");
     }
 }
