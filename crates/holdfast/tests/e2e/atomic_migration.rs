@@ -1,6 +1,7 @@
 //! CLUSTER MIGRATESLOTS between real processes, and the tools that use it.
 
 use crate::support::admin::Nodes;
+use crate::support::lossless_tools::trust;
 use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
@@ -93,11 +94,11 @@ impl Pair {
     }
 
     /// Adds a replica to each node, and a spare. Returns these three, once all five are a
-    /// deployment whose manager is paused, and whose witnesses are those three.
+    /// deployment whose manager is paused, and whose witnesses are the two replicas and the target.
     fn enable_lossless(&self) -> [Server; 3] {
         let replicas = [&self.source, &self.target].map(|primary| self.add_replica(primary));
         let ([first, second], spare) = (replicas, node(&[]).start());
-        let all = [&first, &second, &spare, &self.source, &self.target];
+        let all = [&first, &second, &self.target, &self.source, &spare];
         for server in all {
             ok(server, "CONFIG SET cluster-allow-replica-migration no");
         }
@@ -522,16 +523,23 @@ fn a_lossless_shard_without_slots_imports_after_it_has_lost_its_files() {
 #[test]
 fn a_job_fails_with_the_reason_why_its_lossless_target_accepts_no_writes() {
     let pair = Pair::start(&[]);
-    let [_first, second, spare] = pair.enable_lossless();
+    let [first, second, _spare] = pair.enable_lossless();
     ok(&pair.source, "SET {b}key 1");
-    for server in [&second, &spare] {
-        server.process.signal(Signal::STOP);
+    // The source's shard leaves lossless mode, so that only the target needs the witnesses.
+    for server in [&first, &pair.source] {
+        ok(server, "LOSSLESS FORGET");
     }
     for node in [&pair.source, &pair.target] {
         ok(node, "CONFIG SET cluster-node-timeout 3000");
     }
+    for server in [&first, &second] {
+        server.process.signal(Signal::STOP);
+    }
     for _ in 0..2 {
-        let outcome = pair.migrate();
+        let outcome = until("the target trusts its users", || {
+            trust(&pair.target);
+            Some(pair.migrate()).filter(|outcome| !outcome.contains("LOADING"))
+        });
         let reason = "Lossless mode has stopped writes on the target node";
         assert!(outcome.starts_with("failed") && outcome.contains(reason), "{outcome}");
     }

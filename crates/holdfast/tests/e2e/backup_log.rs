@@ -8,7 +8,7 @@ use crate::support::metrics;
 use rustix::process::{Signal, kill_process};
 use std::fs;
 use testkit::client::Client;
-use testkit::{Server, TestDir, ports, wait_until};
+use testkit::{Outcome, Server, TestDir, holdfast_command, ports, until, wait_until};
 
 /// The `--time` that undoes the first event.
 fn before_first_event(location: &str) -> String {
@@ -76,17 +76,20 @@ fn the_log_continues_through_migrations_failovers_and_restarts() {
         assert!(Client::connect(proxy).lines(&lines).iter().all(|reply| reply.starts_with(':')));
     };
     populate(proxy);
-    for (round, slots) in ["2000", "3462"].into_iter().enumerate() {
-        cluster.reshard(1, 2, &["--slots", slots]).assert_code(0);
-        write(round as u32);
-    }
-    // The source's servers join the target's shard, and their backlogs begin at that resync.
-    wait_until("they are in sync", || cluster.query(2, &["info"]).contains("lossless_copies:4"));
+    cluster.reshard(1, 2, &["--slots", "2000"]).assert_code(0);
+    write(0);
+    let scale = ["scale", &at(cluster.port), "--shards", "2", "--replicas", "2"];
+    Outcome::of(&mut holdfast_command(&scale)).assert_code(0);
+    write(1);
+    // The third shard's servers join the other shards, and their backlogs begin at that resync.
+    let shows = |node: u16, field: &str| cluster.query(node, &["info"]).contains(field);
+    let primaries = || Vec::from_iter((0..6).filter(|node| shows(*node, "lossless_copies:3")));
+    let victim = until("two shards of three copies", || <[u16; 2]>::try_from(primaries()).ok())[1];
     wait_for_archive(&dir);
     write(2);
-    kill_process(cluster.pid(2), Signal::KILL).expect("a process");
-    let serves = |node: &u16| cluster.query(*node, &["info"]).contains("lossless_serving:1");
-    wait_until("the failover", || [0, 1, 3, 4, 5].into_iter().filter(serves).count() == 2);
+    kill_process(cluster.pid(victim), Signal::KILL).expect("a process");
+    let serves = |node: &u16| *node != victim && shows(*node, "lossless_serving:1");
+    wait_until("the failover", || (0..6).filter(serves).count() == 2);
     write(3);
     wait_for_archive(&dir);
     assert!(!follower.log().contains("gap"), "{}", follower.log());
