@@ -1,6 +1,6 @@
 # In the repository's top directory: docker build -f packaging/docker/Dockerfile -t holdfast .
 # packaging/image builds the same image without Docker. It reads the last stage of this file.
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN python3 -B packaging/image --root /image

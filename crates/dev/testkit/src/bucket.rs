@@ -72,7 +72,7 @@ impl Request {
 }
 
 fn take_one(count: &AtomicU64) -> bool {
-    count.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok()
+    count.try_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok()
 }
 
 fn add_names(root: &Path, dir: &Path, names: &mut Vec<String>) {

@@ -12,7 +12,7 @@ use testkit::client::Client;
 use testkit::peers::on_path;
 use testkit::{Program, Script, TIMEOUT, TestDir, wait_until};
 
-const PLAYWRIGHT: &str = "playwright-core@1.64.1";
+const PLAYWRIGHT: &str = "playwright-core@1.66.1";
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/browser/dashboard.js");
 const KEYS: u32 = 1000;
 

@@ -13,7 +13,7 @@ pub(crate) const IOREDIS: &str = "ioredis@6.2.0";
 pub(crate) const NODE_REDIS: &str = "redis@6.4.0";
 /// What programs with scripts need.
 const WITH_SCRIPTS: [&str; 4] =
-    [IOREDIS, "redlock@4.2.0", "bull@4.16.5", "rate-limiter-flexible@11.6.2"];
+    [IOREDIS, "redlock@4.2.0", "bull@4.16.5", "rate-limiter-flexible@11.10.0"];
 
 /// A program's results: named integers.
 pub(crate) struct Metrics(pub(crate) String);

@@ -64,7 +64,7 @@ impl Storage {
     ) -> Option<(Vec<u8>, Reservation)> {
         let file = self.store().get(&self.path(&name)).await.ok()?;
         let bytes = file.meta.size;
-        available.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(bytes)).ok()?;
+        available.try_update(Relaxed, Relaxed, |left| left.checked_sub(bytes)).ok()?;
         let reservation = Reservation { available: Arc::clone(available), bytes };
         Some((file.bytes().await.ok()?.into(), reservation))
     }

@@ -94,7 +94,7 @@ impl Settings {
 
     /// The seed of the hash function that all servers use, once they share settings.
     pub fn hash_seed(&self) -> Option<&str> {
-        Some(self.hash_seed.as_str()).filter(|_| self.stamp.version != Version::default())
+        (self.stamp.version != Version::default()).then_some(self.hash_seed.as_str())
     }
 
     /// The settings, directives first.

@@ -294,7 +294,7 @@ impl Recovery {
             );
         } else {
             self.conclude();
-            self.window = Some(now + WAIT).filter(|_| self.start == StartupData::Missing);
+            self.window = (self.start == StartupData::Missing).then_some(now + WAIT);
         }
     }
 

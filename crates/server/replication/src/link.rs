@@ -478,7 +478,7 @@ impl Link {
     pub fn loaded(&mut self, position: u64, now: Instant, out: &mut Out) {
         if let State::Loading(conn) = self.state {
             self.start_streaming(conn, now);
-            self.unseen = Some(now).filter(|_| !self.holdfast);
+            self.unseen = (!self.holdfast).then_some(now);
             // The AOF does not contain this dataset yet.
             self.acknowledge(AckOffsets { applied: position, ..AckOffsets::default() }, now, out);
             out.act(Action::ResumeReads { conn });

@@ -174,7 +174,7 @@ impl Replicas {
         if !words.len().is_multiple_of(2) {
             return ReplconfReply::Error("ERR syntax error".into());
         }
-        for (at, pair) in words.chunks_exact(2).enumerate() {
+        for (at, pair) in words.as_chunks::<2>().0.iter().enumerate() {
             let (word, value) = (pair[0], pair[1]);
             match word.to_ascii_lowercase().as_slice() {
                 b"ack" => {
@@ -274,7 +274,9 @@ impl Replicas {
             }
             _ => None,
         };
-        if let Some(pair) = words[1..].chunks_exact(2).find(|pair| pair[0] == b"MAXMEMORY") {
+        if let Some(pair) =
+            words[1..].as_chunks::<2>().0.iter().find(|pair| pair[0] == b"MAXMEMORY")
+        {
             replica.max_memory = number::parse_u64(pair[1]).unwrap_or(replica.max_memory);
         }
         if replica.stage == ReplicaState::Loading && !replica.snapshot_only {

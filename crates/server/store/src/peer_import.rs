@@ -28,7 +28,7 @@ pub fn marker_of_command(args: &[&[u8]]) -> Option<String> {
 
 /// The marker for a running import of Valkey. `ends` has the first and last slot of each range.
 pub(crate) fn valkey_marker(name: &str, ends: &[u64]) -> String {
-    let ranges = ends.chunks_exact(2).map(|range| format!(",{}-{}", range[0], range[1]));
+    let ranges = ends.as_chunks::<2>().0.iter().map(|range| format!(",{}-{}", range[0], range[1]));
     format!("valkey-import {name}{}", ranges.collect::<String>())
 }
 

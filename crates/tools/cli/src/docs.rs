@@ -125,7 +125,7 @@ fn pairs(value: &Value) -> Vec<(String, &Value)> {
     match value {
         Value::Map(pairs) => pairs.iter().map(|(name, value)| (text(name), value)).collect(),
         Value::Array(items) => {
-            items.chunks_exact(2).map(|pair| (text(&pair[0]), &pair[1])).collect()
+            items.as_chunks::<2>().0.iter().map(|pair| (text(&pair[0]), &pair[1])).collect()
         }
         _ => Vec::new(),
     }

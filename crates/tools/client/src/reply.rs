@@ -150,7 +150,8 @@ pub fn text(value: &Value) -> Option<String> {
 /// A field of an array of names and values, such as the reply to SENTINEL MASTER or CONFIG GET.
 pub fn field(fields: &Value, name: &str) -> Option<String> {
     let Value::Array(words) = fields else { return None };
-    let pair = words.chunks_exact(2).find(|pair| pair[0].as_bytes() == Some(name.as_bytes()))?;
+    let pair =
+        words.as_chunks::<2>().0.iter().find(|pair| pair[0].as_bytes() == Some(name.as_bytes()))?;
     text(&pair[1])
 }
 

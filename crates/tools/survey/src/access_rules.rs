@@ -24,8 +24,8 @@ impl AccessRules {
         };
         let name = Record::read(config).0.remove("masteruser").filter(|name| !name.is_empty());
         // A password need not be UTF-8.
-        let is_password = |pair: &&[Value]| pair[0].as_bytes() == Some(b"masterauth");
-        let password = config.items().chunks_exact(2).find(is_password);
+        let is_password = |pair: &&[Value; 2]| pair[0].as_bytes() == Some(b"masterauth");
+        let password = config.items().as_chunks().0.iter().find(is_password);
         let password =
             password.and_then(|pair| pair[1].as_bytes()).filter(|bytes| !bytes.is_empty());
         AccessRules {

@@ -12,8 +12,8 @@ pub struct Record(pub BTreeMap<String, String>);
 impl Record {
     /// Reads an array of alternating names and values.
     pub(crate) fn read(reply: &Value) -> Record {
-        let pairs = reply.items().chunks_exact(2);
-        Record(pairs.filter_map(|pair| Some((text(&pair[0])?, text(&pair[1])?))).collect())
+        let pairs = reply.items().as_chunks().0.iter();
+        Record(pairs.filter_map(|[name, value]| Some((text(name)?, text(value)?))).collect())
     }
 
     /// Reads an array of records.

@@ -6,13 +6,11 @@ use std::process::{Command, Stdio};
 use testkit::tree;
 
 /// A Debian package, and a command that succeeds if it is installed.
-const PACKAGES: [(&str, &str, &[&str]); 12] = [
+const PACKAGES: [(&str, &str, &[&str]); 10] = [
     ("redis-server", "redis-server", &["--version"]),
     ("redis-tools", "redis-cli", &["--version"]),
     ("nutcracker", "nutcracker", &["--version"]),
     ("python3-redis", "/usr/bin/python3", &["-c", "import redis.cluster"]),
-    ("nodejs", "node", &["--version"]),
-    ("npm", "npm", &["--version"]),
     ("tcl", "tclsh", &["/dev/null"]),
     ("tcl-tls", "sh", &["-c", "echo 'exit [catch {package require tls}]' | tclsh"]),
     ("openssl", "openssl", &["version"]),
@@ -20,6 +18,9 @@ const PACKAGES: [(&str, &str, &[&str]); 12] = [
     ("chromium", "chromium", &["--version"]),
     ("git", "git", &["--version"]),
 ];
+
+/// A script that fails on an older Node.js, such as Debian's.
+const REQUIRE_NODE_26: &str = "assert(parseInt(process.versions.node) >= 26)";
 
 /// Fails with the commands that install everything that is missing.
 pub(super) fn check() -> Result<()> {
@@ -39,10 +40,13 @@ fn missing(succeeds: impl Fn(OsString, &[&str]) -> bool) -> Vec<String> {
     let components = components.filter(|(_, name)| !succeeds(tree::cargo(), &[name, "--version"]));
     let components: Vec<&str> = components.map(|(component, _)| component).collect();
     let conda = Some("micromamba").filter(|name| !succeeds(name.into(), &["--version"]));
+    let has_node =
+        succeeds("node".into(), &["-e", REQUIRE_NODE_26]) && succeeds("npm".into(), &["--version"]);
     let lists = [
         ("apt-get install", packages),
         ("rustup component add", components),
         ("install from https://mamba.readthedocs.io:", conda.into_iter().collect()),
+        ("install from https://nodejs.org:", Vec::from_iter((!has_node).then_some("Node.js 26"))),
     ];
     let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
     lists.map(|(command, names)| format!("{command} {}", names.join(" "))).collect()
@@ -64,6 +68,7 @@ mod tests {
         let some = missing(|program, words| {
             program != "tclsh" && program != "npm" && words[0] != "clippy"
         });
-        assert_eq!(some, ["apt-get install npm tcl", "rustup component add clippy"]);
+        let node = "install from https://nodejs.org: Node.js 26";
+        assert_eq!(some, ["apt-get install tcl", "rustup component add clippy", node]);
     }
 }

@@ -92,7 +92,7 @@ impl Acl {
         // if it adds something, or may have to override an included one.
         let may_be_included =
             self.declares_default && lines.iter().any(|line| argument(line, b"include").is_some());
-        let implied = Some(User::initial(&self.requirepass)).filter(|_| !may_be_included);
+        let implied = (!may_be_included).then(|| User::initial(&self.requirepass));
         let is_needed =
             |user: &&Arc<User>| self.file.is_empty() && Some(&***user) != implied.as_ref();
         let needed = self.users.values().filter(is_needed);

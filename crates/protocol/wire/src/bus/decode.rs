@@ -213,11 +213,11 @@ fn touch(touch: HeartbeatKind, bytes: &[u8]) -> Result<Body, BusError> {
     if !rest.is_empty() {
         return Err(mismatch);
     }
-    let gossip = entries.chunks_exact(GOSSIP).map(gossip).collect::<Result<_, _>>()?;
+    let gossip = entries.as_chunks().0.iter().map(gossip).collect::<Result<_, _>>()?;
     Ok(Body::Touch { touch, gossip, extensions })
 }
 
-fn gossip(entry: &[u8]) -> Result<Gossip, BusError> {
+fn gossip(entry: &[u8; GOSSIP]) -> Result<Gossip, BusError> {
     Ok(Gossip {
         name: name(entry, 0)?,
         ping_sent: u32_at(entry, 40),

@@ -90,7 +90,7 @@ pub struct KeyPosition {
 }
 
 /// The keys of a request.
-pub type KeyPositions = SmallVec<[KeyPosition; 4]>;
+pub type KeyPositions = SmallVec<KeyPosition, 4>;
 
 /// Finds the keys of a request, including shard channels (marked `NOT_KEY`). Returns none for
 /// malformed arguments, so that the command reports its own error.

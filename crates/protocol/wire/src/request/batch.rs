@@ -10,7 +10,7 @@ pub const BATCH: usize = 16;
 #[derive(Debug, Default)]
 pub struct Batch<'a> {
     /// The arguments of all requests, one after another.
-    args: SmallVec<[&'a [u8]; 64]>,
+    args: SmallVec<&'a [u8], 64>,
     /// Where in `args` each request ends.
     ends: [usize; BATCH],
     raw: [&'a [u8]; BATCH],

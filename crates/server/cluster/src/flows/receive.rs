@@ -286,7 +286,7 @@ impl Cluster {
                     self.grantor.on_fenced(key);
                 }
                 self.finish_stepdowns(now);
-                self.follow_new_primary(now, Some(key).filter(|_| !is_recovering(header)), out);
+                self.follow_new_primary(now, (!is_recovering(header)).then_some(key), out);
             }
             self.process_gossip(now, key, gossip, out);
         }

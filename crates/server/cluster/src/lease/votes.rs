@@ -123,7 +123,7 @@ mod tests {
     fn an_inherited_vote_does_not_replace_a_later_one() {
         let member = |name| Member::new(NodeId([name; 40]), flag::PRIMARY, Instant(0));
         let mut members = Members::new(member(b'a'));
-        let [old, new] = [b'b', b'c'].map(|name| members.add(member(name)));
+        let [old, new] = b"bc".map(|name| members.add(member(name)));
         let [rival, candidate] = [(b'd', b'b'), (b'e', b'c')].map(|(name, primary)| {
             let mut replica = member(name);
             replica.become_replica(Some(NodeId([primary; 40])));

@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn the_version_increases_when_a_migration_starts_ends_or_changes() {
-        let [first, second, other] = [b'a', b'b', b'c'].map(|digit| NodeId([digit; 40]));
+        let [first, second, other] = b"abc".map(|digit| NodeId([digit; 40]));
         let mut open = OpenSlots::default();
         let mut raises = |change: &dyn Fn(&mut OpenSlots)| {
             let before = open.version();

@@ -164,8 +164,8 @@ fn without_a_majority_nothing_is_written_and_nobody_promoted() {
     rig.kill(0);
     rig.kill(1);
     rig.run(Span::secs(20));
-    for index in 2..6 {
-        let seen = rig.servers[index].seen.borrow();
+    for server in &rig.servers[2..6] {
+        let seen = server.seen.borrow();
         assert!(!seen.topology.as_ref().expect("it runs").ok);
         assert_eq!(seen.promotions, 0);
     }

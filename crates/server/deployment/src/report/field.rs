@@ -71,7 +71,7 @@ impl Field for Slots {
 
     fn parse(text: &str) -> Option<Self> {
         let ends = Vec::<u16>::parse(text)?;
-        Slots::from_runs(ends.chunks_exact(2).map(|run| (run[0], run[1])).collect())
+        Slots::from_runs(ends.as_chunks::<2>().0.iter().map(|run| (run[0], run[1])).collect())
     }
 }
 

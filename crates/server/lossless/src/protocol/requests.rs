@@ -74,7 +74,7 @@ impl Requester for Protocol {
             (Activity::Electing(_), Some(shard))
                 if !self.known_witnesses().any(|witness| Some(witness.id) == view.witness()) =>
             {
-                Request::Get(Some(shard).filter(|_| view.is_due(FAST_POLL, now))?)
+                Request::Get(view.is_due(FAST_POLL, now).then_some(shard)?)
             }
             (Activity::Electing(election), _) => election.request(view, now)?,
             (Activity::Leading(tenure), _) => tenure.request(address, view, now)?,

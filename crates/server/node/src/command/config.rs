@@ -69,14 +69,14 @@ impl Node {
         let loading = self.may_replace_dataset();
         let mut config = self.config.clone();
         let mut changes = Vec::new();
-        for (index, pair) in words.chunks_exact(2).enumerate() {
+        for (index, pair) in words.as_chunks::<2>().0.iter().enumerate() {
             let name = String::from_utf8_lossy(pair[0]);
             let Some(directive) = find(&name) else {
                 return Err(format!(
                     "ERR Unknown option or number of arguments for CONFIG SET - '{name}'"
                 ));
             };
-            let mut before = words.chunks_exact(2).take(index);
+            let mut before = words.as_chunks::<2>().0.iter().take(index);
             let fixed = directive.access == Access::Fixed
                 || self.clustering.is_some() && directive.name == "bind";
             let result = if fixed {

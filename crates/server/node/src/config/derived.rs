@@ -28,7 +28,7 @@ impl Config {
         let words = self.save.split_whitespace();
         let numbers: Vec<u64> =
             words.filter_map(|word| number::parse_u64(word.as_bytes())).collect();
-        numbers.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect()
+        numbers.as_chunks::<2>().0.iter().map(|pair| (pair[0], pair[1])).collect()
     }
 
     /// The temporary name of an RDB file that process `pid` is writing; `when` makes it unique. It

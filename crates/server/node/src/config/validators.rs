@@ -73,7 +73,7 @@ pub(super) fn output_limits(current: &str, words: &[&str]) -> Result<String, Con
     if !words.len().is_multiple_of(4) {
         return Err(String::from("Wrong number of arguments in buffer limit configuration."));
     }
-    for group in words.chunks_exact(4) {
+    for group in words.as_chunks::<4>().0 {
         let limit = match group[0].to_ascii_lowercase().as_str() {
             "normal" => &mut limits.normal,
             "slave" | "replica" => &mut limits.replica,

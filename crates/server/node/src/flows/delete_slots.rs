@@ -95,7 +95,8 @@ pub(super) fn is_flushslot(args: &[&[u8]]) -> bool {
 fn parse_ranges(count: &[u8], ends: &[&[u8]]) -> Option<SlotSet> {
     let ends: Vec<u16> = ends.iter().map(|end| slot_number(end)).collect::<Option<_>>()?;
     let is_complete = number::parse_usize(count)?.checked_mul(2) == Some(ends.len());
-    is_complete.then(|| ends.chunks_exact(2).flat_map(|range| range[0]..=range[1]).collect())
+    is_complete
+        .then(|| ends.as_chunks::<2>().0.iter().flat_map(|range| range[0]..=range[1]).collect())
 }
 
 fn keys_of(table: &Table, is_wanted: impl Fn(&[u8]) -> bool) -> Vec<Vec<u8>> {

@@ -214,7 +214,7 @@ impl Node {
         };
         let Some(id) = origin.id else { return self.stream.resume(position) };
         let primary = self.role.is_primary();
-        let new = Some(new_id(&mut self.random)).filter(|_| primary);
+        let new = primary.then_some(new_id(&mut self.random));
         let db = origin.db().min(self.data.keyspace.databases() - 1);
         self.stream.restore(id, new, position, db, self.config.repl_backlog_size);
         if let Some((ids, bytes)) = loading.take_recent_stream().finish(id, position) {

@@ -70,7 +70,7 @@ impl CommandSink for &mut Checked<'_> {
             }
         }
         self.whole = if command_end.more { self.whole } else { command_end.end };
-        self.record(Some(args).filter(|_| !line), command_end);
+        self.record((!line).then_some(args), command_end);
     }
 }
 

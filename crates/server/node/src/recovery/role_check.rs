@@ -250,6 +250,7 @@ fn decode_all(mut bytes: &[u8]) -> Vec<Value> {
 
 fn field<'v>(fields: &'v Value, name: &str) -> Option<&'v str> {
     let Value::Array(words) = fields else { return None };
-    let pair = words.chunks_exact(2).find(|pair| pair[0].as_bytes() == Some(name.as_bytes()))?;
+    let pair =
+        words.as_chunks::<2>().0.iter().find(|pair| pair[0].as_bytes() == Some(name.as_bytes()))?;
     str::from_utf8(pair[1].as_bytes()?).ok()
 }

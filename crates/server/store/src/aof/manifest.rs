@@ -71,7 +71,7 @@ impl Manifest {
             return Err(FORMAT);
         }
         let (mut name, mut seq, mut kind) = (None, None, None);
-        for pair in words.chunks_exact(2) {
+        for pair in words.as_chunks::<2>().0 {
             match pair[0].to_ascii_lowercase().as_slice() {
                 b"file" => name = String::from_utf8(pair[1].clone()).ok(),
                 b"seq" => seq = number::parse_u64(&pair[1]).filter(|seq| *seq > 0),

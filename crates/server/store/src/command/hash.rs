@@ -203,7 +203,7 @@ pub fn import_hash(cx: &mut Context<'_>, request: &Request<'_>) {
     let (existed, pairs) = (edit.remove(), &request.args[2..]);
     let limits = (cx.data.keyspace.hasher(), cx.data.thresholds);
     let mut edit = cx.data.edit(request.hash, key);
-    for pair in pairs.chunks_exact(2) {
+    for pair in pairs.as_chunks::<2>().0 {
         hash::set(&mut edit, limits, pair[0], pair[1].into());
     }
     if existed {
@@ -260,7 +260,7 @@ fn hsetnx(cx: &mut Context<'_>, request: &Request<'_>) {
 /// The fields that a command has removed.
 #[derive(Default)]
 struct Removed<'a> {
-    live: SmallVec<[&'a [u8]; 8]>,
+    live: SmallVec<&'a [u8], 8>,
     expired: Vec<&'a [u8]>,
 }
 

@@ -3,12 +3,12 @@
 //! The algorithm decides which of several equally distant members COUNT keeps. Redis uses this one,
 //! and a replica must store the same members as its primary.
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use std::ops::Range;
 
 /// Moves the `count` items with the smallest keys to the front, in order.
 pub fn partial_sort<T>(items: &mut [T], count: usize, key: impl Fn(&T) -> f64) {
-    let mut pending: SmallVec<[Range<usize>; 16]> = smallvec![0..items.len()];
+    let mut pending = SmallVec::<Range<usize>, 16>::from_iter(std::iter::once(0..items.len()));
     while let Some(range) = pending.pop() {
         let part = &mut items[range.clone()];
         if part.len() < 7 {

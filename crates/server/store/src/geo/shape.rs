@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 use std::f64::consts::FRAC_PI_2;
 use std::ops::Range;
 
-type Ranges = SmallVec<[Range<f64>; 9]>;
+type Ranges = SmallVec<Range<f64>, 9>;
 
 /// The scores of the points on the eastern and northern edges, which are outside the grid.
 const EDGE_SCORES: Range<f64> = (1u64 << 52) as f64..(1u64 << 54) as f64;

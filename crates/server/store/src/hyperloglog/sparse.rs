@@ -22,7 +22,7 @@ const MAX_VALUE: u8 = 32;
 const JOIN_STEPS: usize = 5;
 
 /// A few encoded runs.
-type Opcodes = SmallVec<[u8; 24]>;
+type Opcodes = SmallVec<u8, 24>;
 
 /// A decoded opcode.
 #[derive(Clone, Copy)]
@@ -106,7 +106,7 @@ pub(super) fn raise(bytes: &[u8], index: usize, value: u8, room: usize) -> Resul
     if run.value >= value {
         return Ok(Change::None);
     }
-    let mut opcodes = Opcodes::from_slice(&bytes[previous..at]);
+    let mut opcodes = Opcodes::from(&bytes[previous..at]);
     push_run(&mut opcodes, run.value, within);
     push_run(&mut opcodes, value, 1);
     push_run(&mut opcodes, run.value, run.len - within - 1);
@@ -116,7 +116,7 @@ pub(super) fn raise(bytes: &[u8], index: usize, value: u8, room: usize) -> Resul
     }
     // Each step of joining reads at most two more bytes.
     let end = bytes.len().min(next + 2 * JOIN_STEPS);
-    opcodes.extend_from_slice(&bytes[next..end]);
+    opcodes.extend(&bytes[next..end]);
     join_equal_runs(&mut opcodes);
     Ok(Change::Replace(previous..end, opcodes))
 }

@@ -98,7 +98,7 @@ impl Node {
     pub(super) fn push(&mut self, id: Id, words: &[&[u8]], spare: usize) {
         let usual = self.has_fields_of(words);
         let body = words[usize::from(usual)..].iter().step_by(1 + usize::from(usual));
-        let body: SmallVec<[_; 8]> = body.map(|word| Element::of(word)).collect();
+        let body: SmallVec<_, 8> = body.map(|word| Element::of(word)).collect();
         self.push_body(id, &body, usual, spare);
     }
 

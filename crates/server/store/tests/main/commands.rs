@@ -206,7 +206,7 @@ fn scan_all(store: &mut Store, count: usize, options: &str) -> Vec<String> {
         let mut lines = reply.split("\r\n").skip(2);
         cursor = lines.next().unwrap().into();
         let keys: Vec<&str> = lines.skip(1).collect();
-        found.extend(keys.chunks_exact(2).map(|pair| String::from(pair[1])));
+        found.extend(keys.as_chunks::<2>().0.iter().map(|pair| String::from(pair[1])));
         if cursor == "0" {
             found.sort();
             return found;

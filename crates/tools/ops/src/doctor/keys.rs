@@ -134,8 +134,8 @@ fn read_primary(primary: &Node, access: &Access, limit: Duration) -> Rankings {
 
 /// A field of HOTKEYS GET.
 fn result<'r>(reply: &'r Value, field: &str) -> Option<&'r Value> {
-    let mut pairs = reply.items().first()?.items().chunks_exact(2);
-    pairs.find(|pair| pair[0].as_bytes() == Some(field.as_bytes())).map(|pair| &pair[1])
+    let mut pairs = reply.items().first()?.items().as_chunks().0.iter();
+    pairs.find(|[name, _]| name.as_bytes() == Some(field.as_bytes())).map(|[_, value]| value)
 }
 
 fn number(value: Option<&Value>) -> Option<u64> {
@@ -154,7 +154,7 @@ fn find_hot(connection: &mut Connection, tally: &mut Tally) -> Result<()> {
         reply = connection.query(&["HOTKEYS", "GET"])?;
     }
     let millis = number(result(&reply, "collection-duration-ms")).unwrap_or(0).max(1);
-    for pair in result(&reply, "by-cpu-time-us").map_or(&[][..], Value::items).chunks_exact(2) {
+    for pair in result(&reply, "by-cpu-time-us").map_or(&[][..], Value::items).as_chunks::<2>().0 {
         if let (Some(key), Some(micros)) = (pair[0].as_bytes(), number(pair.get(1))) {
             tally.add(key, None, micros.saturating_mul(1000).div_ceil(millis));
         }

@@ -9,12 +9,12 @@ pub(super) const NODE_PACKAGES: [&str; 14] = [
     "@socket.io/redis-adapter@8.3.0",
     "@socket.io/redis-streams-adapter@0.3.1",
     "redlock@4.2.0",
-    "rate-limiter-flexible@11.6.2",
-    "rate-limit-redis@6.0.1",
+    "rate-limiter-flexible@11.10.0",
+    "rate-limit-redis@6.0.2",
     "express-rate-limit@8.7.6",
     "express@5.3.0",
     "bull@4.16.5",
-    "bullmq@6.9.0",
+    "bullmq@6.9.10",
     "bee-queue@2.0.0",
 ];
 

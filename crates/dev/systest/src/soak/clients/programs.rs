@@ -71,7 +71,7 @@ impl Packages {
             Command::new(program).arg("--version").output().with_context(missing)?;
         }
         let cache = testkit::tree::target_dir().join("tmp");
-        let node = npm::modules(&cache, &["ioredis@6.2.0", "redis@6.4.0", "bullmq@6.9.0"])?;
+        let node = npm::modules(&cache, &["ioredis@6.2.0", "redis@6.4.0", "bullmq@6.9.10"])?;
         let python = pip::packages(&cache, &["redis==8.2.1", "celery==5.7.0", "rq==3.1.0"])?;
         Ok(Packages { node, python })
     }

@@ -32,7 +32,7 @@ enum Overflow {
     Fail,
 }
 
-type Operations = SmallVec<[(Field, Action); 4]>;
+type Operations = SmallVec<(Field, Action), 4>;
 
 pub(super) fn bitfield(
     cx: &mut Context<'_>,

@@ -71,7 +71,7 @@ impl Change {
         let mut edit = cx.data.edit(request.hash, request.arg(1));
         as_hash(edit.entry(), cutoff)?;
         cx.reply.array(fields.len());
-        let (mut changed, mut from) = (SmallVec::<[&[u8]; 8]>::new(), None);
+        let (mut changed, mut from) = (SmallVec::<&[u8], 8>::new(), None);
         for (index, field) in fields.iter().enumerate() {
             // The first field may have converted the hash.
             if let (Change::ExpireAt(at), 1, rest @ [_, _, ..]) = (self, index, &fields[index..])

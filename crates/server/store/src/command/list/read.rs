@@ -95,7 +95,7 @@ impl Search {
     }
 
     /// The ranks that are found, in the order of the search.
-    fn run(&self, list: ListRef<'_>, needle: &[u8]) -> SmallVec<[usize; 1]> {
+    fn run(&self, list: ListRef<'_>, needle: &[u8]) -> SmallVec<usize, 1> {
         let (len, needle, back) = (list.len(), Needle::new(needle), self.rank < 0);
         let limit = |most: u64| match most {
             0 => usize::MAX,

@@ -77,7 +77,7 @@ pub(super) fn id(word: &[u8]) -> Result<Id, &'static str> {
 }
 
 /// Parses all IDs before any is used.
-pub(super) fn ids(words: &[&[u8]]) -> Result<smallvec::SmallVec<[Id; 4]>, &'static str> {
+pub(super) fn ids(words: &[&[u8]]) -> Result<smallvec::SmallVec<Id, 4>, &'static str> {
     words.iter().map(|word| id(word)).collect()
 }
 

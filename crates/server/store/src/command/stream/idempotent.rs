@@ -11,7 +11,7 @@ use twox_hash::XxHash3_128;
 /// Redis's, so that a retry is recognised after a migration.
 pub(super) fn content_id(words: &[&[u8]]) -> [u8; 16] {
     let (mut sums, mut xors) = ([0u64; 2], [0u64; 2]);
-    for pair in words.chunks_exact(2) {
+    for pair in words.as_chunks::<2>().0 {
         let field_len = (pair[0].len() as u64).to_le_bytes();
         let digest = XxHash3_128::oneshot(&[pair[0], &field_len, pair[1]].concat());
         for (index, half) in [digest as u64, (digest >> 64) as u64].into_iter().enumerate() {

@@ -219,7 +219,7 @@ pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) 
     let (data, reply) = (&mut cx.data, &mut cx.reply);
     let mut options = XreadOptions::read(request.args, grouped, data.now)?;
     options.budget.start = reply.position();
-    let mut streams = SmallVec::<[(Key<'_>, Id); 2]>::new();
+    let mut streams = SmallVec::<(Key<'_>, Id), 2>::new();
     for (name, word) in
         request.args[options.keys.clone()].iter().zip(&request.args[options.keys.end..])
     {

@@ -125,11 +125,12 @@ fn add(
 ) -> Result<(), ErrorText> {
     options.check(pairs.len())?;
     // All of them are read before anything changes.
-    let mut scores = SmallVec::<[f64; 8]>::new();
-    for pair in pairs.chunks_exact(2) {
+    let mut scores = SmallVec::<f64, 8>::new();
+    for pair in pairs.as_chunks::<2>().0 {
         scores.push(parse_f64(pair[0]).ok_or(text::NOT_FLOAT)?);
     }
-    let elements = || pairs.chunks_exact(2).map(|pair| pair[1]).zip(scores.iter().copied());
+    let elements =
+        || pairs.as_chunks::<2>().0.iter().map(|pair| pair[1]).zip(scores.iter().copied());
     let mut zset = cx.data.change(request.hash, request.arg(1))?;
     let created = if !options.only_old && zset.create(elements()) { scores.len() } else { 0 };
     let (mut added, mut changed, mut last) = (created as u64, 0, None);
