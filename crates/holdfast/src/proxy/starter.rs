@@ -1,4 +1,4 @@
-//! Starts the proxy of a running server when the node asks for it, as after `CONFIG SET proxy-port`.
+//! Starts the proxy of a running server at the node's request, as after `CONFIG SET proxy-port`.
 
 use super::embedded;
 use crate::server::Logs;

@@ -1,8 +1,8 @@
-//! `holdfast lossless`: turns servers into a deployment and back, and shows and recovers its shards.
+//! `holdfast lossless`: turns servers into a deployment and back, and shows and recovers shards.
 //!
-//! A [`Conversion`] surveys the servers as `doctor` does. To enable lossless mode, it sends them the
-//! `deployment-*` directives, and their manager does the rest. Every operation can be repeated, and
-//! then does only what is still missing. `holdfast cluster create` uses it too.
+//! A [`Conversion`] surveys the servers as `doctor` does. To enable lossless mode, it sends them
+//! the `deployment-*` directives, and their manager does the rest. Every operation can be repeated,
+//! and then does only what is still missing. `holdfast cluster create` uses it too.
 
 mod command;
 mod conversion;

@@ -61,7 +61,8 @@ pub(super) fn check_addition(session: &mut Session, topology: &Topology) -> Resu
     Err(Error::finding(
         "[ERR] This cluster is in lossless mode, so its manager adds the nodes. Give the new node \
          the cluster's deployment-* directives, add it to deployment-peers on all nodes, and use \
-         holdfast scale. If the cluster lacks these directives, first run holdfast lossless enable.",
+         holdfast scale. If the cluster lacks these directives, first run \
+         holdfast lossless enable.",
     ))
 }
 

@@ -61,8 +61,8 @@ pub struct Options {
     /// Run a manual cluster, which replicates asynchronously and is changed with 'holdfast cluster'
     #[arg(long, conflicts_with_all = ["sentinel", "replica_set", "lossless"])]
     manual: bool,
-    /// Turn the servers of --sentinel, or an existing manual cluster, into a deployment, which loses
-    /// no acknowledged write in a failover
+    /// Turn the servers of --sentinel, or an existing manual cluster, into a deployment, which
+    /// loses no acknowledged write in a failover
     #[arg(long)]
     lossless: bool,
     /// Number of primaries

@@ -4,6 +4,7 @@ use crate::doctor::{Risk, RiskJson, Severity, ShardJson};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::recovery::{RecoverOptions, Recovery};
 use crate::lossless::{Conversion, Settings, parse_witnesses, trust};
+use clap::builder::NonEmptyStringValueParser;
 use client::table::plural;
 use client::{Address, Credentials, json, wait_until};
 use serde::Serialize;
@@ -26,9 +27,10 @@ pub struct Options {
     /// server accept its users without a majority
     action: Action,
     /// Name of the new deployment [default: that of the primary among Sentinels, or holdfast]
-    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     name: Option<String>,
-    /// Open this port for applications on every server. Further servers on a host get the next ports
+    /// Open this port for applications on every server. Further servers on a host get the next
+    /// ports
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     proxy_port: Option<u16>,
     /// Empty Holdfast servers that join only as witnesses, at the addresses by which all servers

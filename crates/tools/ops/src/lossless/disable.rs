@@ -1,4 +1,4 @@
-//! `holdfast lossless disable`: takes all servers out of their deployment, with their data and roles.
+//! `holdfast lossless disable`: takes all servers out of their deployment, with data and roles.
 
 use crate::lossless::conversion::{Conversion, declared_name, names, read_failure};
 use crate::lossless::declaration::{Declaration, leads_to};

@@ -74,8 +74,8 @@ impl Conversion<'_> {
             ));
         } else if self.deployment.kind == Kind::Replication && self.declared_name().is_none() {
             (self.report)(
-                "The servers now replace a lost primary by themselves, so clients need a proxy port \
-                 (see --proxy-port) or Sentinel support to find the primary.",
+                "The servers now replace a lost primary by themselves, so clients need a proxy \
+                 port (see --proxy-port) or Sentinel support to find the primary.",
             );
         }
         Ok(())

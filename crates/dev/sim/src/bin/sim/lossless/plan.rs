@@ -55,7 +55,7 @@ pub(crate) enum Change {
     Enable,
     /// The servers leave their deployment.
     Disable,
-    /// A witness is killed, and restarts at once without `witness-PORT.conf`. The number selects it.
+    /// The witness with this number is killed, and restarts at once without `witness-PORT.conf`.
     LoseWitnessFile(usize),
     /// The hosts of all servers and Sentinels lose power.
     PowerFailure,
