@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use node::config::{Extent, lines_of_arguments, read, rewrite, rows};
+use config::{Extent, lines_of_arguments, read, rewrite, rows};
 
 fuzz_target!(|input: (Vec<u8>, Vec<(u16, Vec<u8>)>)| {
     let (mut text, lines) = input;

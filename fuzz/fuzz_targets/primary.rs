@@ -5,7 +5,7 @@ use arbitrary::Arbitrary;
 use holdfast_fuzz::Bench;
 use libfuzzer_sys::fuzz_target;
 use machine::ConnId;
-use node::config::Config;
+use config::Config;
 
 #[derive(Arbitrary, Debug)]
 enum Part {

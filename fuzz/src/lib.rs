@@ -5,7 +5,7 @@ use machine::{
     Action, Address, ConnId, Event, FileError, FileErrorKind, FileOp, FileOutput, Instant, Machine,
     Now, Out, Peer, Stopwatch, Ticket, Token, UnixMicros,
 };
-use node::config::Config;
+use config::Config;
 use node::{Node, Setup};
 use std::collections::BTreeMap;
 use std::sync::Arc;

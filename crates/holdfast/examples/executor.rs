@@ -4,11 +4,11 @@
 //! The benchmark compares input that the executor decodes connection by connection with batches
 //! that a thread on the other core has parsed.
 
+use config::Config;
 use machine::{
     Action, Address, ConnId, Event, FileError, FileErrorKind, FileOp, FileOutput, Machine, Now,
     OpenMode, Out, Parsed, Parser, Peer, READ_BATCH, Rng, Token,
 };
-use node::config::Config;
 use node::{Node, Setup};
 use std::ops::Range;
 use std::sync::mpsc::{self, Receiver, TryRecvError};

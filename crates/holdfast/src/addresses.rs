@@ -3,9 +3,9 @@
 use std::net::{IpAddr, ToSocketAddrs};
 
 /// Resolves `bind`. The flag is true for a required address (one without a `-` prefix).
-pub(crate) fn bind_addresses(config: &node::config::Config) -> Vec<(IpAddr, bool)> {
-    let words = node::config::cluster::bound(&config.bind);
-    let address = |word: &str| node::config::cluster::address(word).or_else(|| resolve_host(word));
+pub(crate) fn bind_addresses(config: &config::Config) -> Vec<(IpAddr, bool)> {
+    let words = config::cluster::bound(&config.bind);
+    let address = |word: &str| config::cluster::address(word).or_else(|| resolve_host(word));
     words.filter_map(|(word, must)| Some((address(word)?, must))).collect()
 }
 

@@ -1,6 +1,6 @@
 //! Daemonizing, the process title and the pid file.
 
-use node::config::Config;
+use config::Config;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
@@ -47,7 +47,7 @@ fn reexec_command(owner: &str, args: &[Vec<u8>], config: &Config) -> std::io::Re
     }
     let mut command = Command::new(std::env::current_exe()?);
     if config.process.system.set_title {
-        command.arg0(node::config::title(config));
+        command.arg0(config::title(config));
     }
     command.env(ARGUMENTS, String::from_utf8_lossy(&text).as_ref());
     Ok(command)

@@ -3,10 +3,10 @@
 
 use super::forwarding::{self, available_files};
 use crate::addresses;
+use config::Config;
 use connector::Target;
 use driver::{Driver, LogSink, Mailboxes, TlsContext};
 use machine::{Address, Level, ListenOn};
-use node::config::Config;
 use proxy::{BackendConfig, Frontend, Relay, RelaySetup, Seeds};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::thread;

@@ -2,9 +2,9 @@
 
 use super::embedded;
 use crate::server::Logs;
+use config::Config;
 use driver::{Driver, Mailboxes, Options, TlsContext};
 use machine::{Address, Event, Instant, Machine, Now, Out};
-use node::config::Config;
 use node::{ProxyStartResult, StartProxy, StartedProxy};
 use std::sync::{Arc, OnceLock};
 use std::thread;

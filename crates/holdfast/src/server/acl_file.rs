@@ -1,6 +1,6 @@
 //! Loads `aclfile` at startup, before any port is open.
 
-use node::config::Config;
+use config::Config;
 
 /// Replaces the users with those of `aclfile`, if it is set. The path is relative to `dir`.
 pub(super) fn load(config: &mut Config) -> Result<(), String> {

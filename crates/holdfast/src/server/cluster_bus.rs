@@ -23,8 +23,8 @@ pub(crate) struct Bus {
 }
 
 /// Builds the setup. The cluster bus listens on the same addresses as the client port.
-pub(crate) fn setup(config: &node::config::Config, seed: u64) -> Bus {
-    let mut control = node::config::cluster::control(config);
+pub(crate) fn setup(config: &config::Config, seed: u64) -> Bus {
+    let mut control = config::cluster::control(config);
     let mut addresses = bind_addresses(config);
     // Put a required address first.
     addresses.sort_by_key(|(_, must)| !must);
@@ -53,10 +53,10 @@ const PORT_IN_USE: &str = " The cluster bus uses the client port plus 10000, unl
 /// readiness and then fail.
 pub(crate) fn await_port(
     bus: &Bus,
-    config: &node::config::Config,
+    config: &config::Config,
     log: &mut LogSink,
 ) -> Result<(), String> {
-    if node::config::cluster::bus_port(config).is_none() {
+    if config::cluster::bus_port(config).is_none() {
         log(Level::Warning, PORT_TOO_HIGH);
         return Err(PORT_TOO_HIGH.into());
     }

@@ -21,10 +21,10 @@ mod search;
 mod temp_files;
 
 use claim::Claim;
+use config::Config;
 use driver::LogSink;
 use lock::Lock;
 use machine::Level;
-use node::config::Config;
 use search::{Obstacle, Search, WaitTimes};
 use std::fs::File;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! Compares the directives with the files of a deployment's member, before the server changes any,
 //! and restores the directives that only those files have.
 
+use config::Config;
 use lossless::{Record, State, StateFile};
-use node::config::Config;
 use node::{DataFile, Stamp};
 use std::fs;
 use std::time::UNIX_EPOCH;

@@ -1,9 +1,9 @@
 //! Tells the node which files wait for an operator, so that INFO and `holdfast doctor` show them.
 
 use super::cluster_bus::NODE;
+use config::Config;
 use driver::Mailboxes;
 use node::SetAsideFiles;
-use node::config::Config;
 use std::time::Duration;
 use std::{fs, io, path, thread};
 

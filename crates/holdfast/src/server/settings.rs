@@ -1,7 +1,7 @@
 //! Builds the configuration from redis-server's arguments: a file, standard input and flags.
 
 use crate::process::path_of;
-use node::config::{self, Config, SentinelLine};
+use config::{Config, SentinelLine};
 use std::ffi::OsStr;
 use std::io::Read;
 use std::os::unix::ffi::OsStrExt;

@@ -1,9 +1,9 @@
 //! Applies the saved settings of the server's deployment before the server starts.
 
+use config::Config;
 use driver::LogSink;
 use machine::Level;
 use node::SharedSettings;
-use node::config::Config;
 use std::io::ErrorKind;
 use std::path::Path;
 

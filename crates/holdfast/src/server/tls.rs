@@ -1,8 +1,8 @@
 //! Loads the TLS files at startup.
 
+use config::Config;
 use driver::TlsContext;
 use machine::TlsInfo;
-use node::config::Config;
 
 /// Returns the context for all drivers of the process, and its certificates if TLS is in use.
 pub(super) fn load(config: &Config) -> Result<(TlsContext, Option<TlsInfo>), String> {

@@ -2,8 +2,8 @@
 //! another working directory than before. If all servers did, they would found a new deployment.
 
 use crate::process::path_of;
+use config::Config;
 use lossless::StateFile;
-use node::config::Config;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 

@@ -26,12 +26,12 @@ pub(crate) use redirect::{RouteContext, RouteError, common_slot};
 pub(crate) use slot_notes::ReplicationContext;
 pub(crate) use takeover::takeover_request;
 
-use crate::config::Config;
 use authority::commit::migration::{Commits, Outcome};
 use bus_access::BusAccessFeed;
 use cluster::message::{Lossless, ToCluster};
 use cluster::topology::{Lease, SlotMigrations};
 use cluster::{NodeId, Topology};
+use config::Config;
 use machine::{Address, ConnId, Instant, Level, Out, Span};
 use pending_commands::PendingCommand;
 use proxy::ProxyFeed;

@@ -27,9 +27,9 @@ mod slot_stats;
 mod status;
 mod wait;
 
-use crate::config::Extent;
 use crate::node::Node;
 use crate::request::RequestContext;
+use ::config::Extent;
 use ::lossless::is_witness_request;
 use authority::discard::Proof;
 use machine::{Action, Out};

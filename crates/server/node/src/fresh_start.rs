@@ -5,10 +5,10 @@
 //! This state machine runs before the server does. It waits until the other servers serve all keys,
 //! and renames the files. The server then joins like one whose disk has been replaced.
 
-use crate::config::Config;
 use crate::persistence::SetAside;
 use crate::recovery::restart_record_name;
 use authority::mode::Supersession;
+use config::Config;
 use deployment::ServiceWatch;
 use lossless::{State, StateFile, WitnessService};
 use machine::{Action, Event, Instant, Level, Machine, Now, Out, Span};

@@ -13,7 +13,7 @@ mod blocked;
 mod clients;
 mod clustering;
 mod command;
-pub mod config;
+mod config_rewriter;
 mod data;
 mod debug_switches;
 mod failover;

@@ -1,7 +1,7 @@
 //! Listening sockets (`bind`, `port`, `tls-port`, `metrics-port`, `unixsocket`): opened at startup,
 //! and rebound by CONFIG SET.
 
-use crate::config::{self, Change, Config, ConfigSet};
+use config::{Change, Config, ConfigSet};
 use core::net::{IpAddr, SocketAddr};
 use machine::{Action, ConnId, Level, ListenOn, NetError, Out, Token};
 use std::collections::{BTreeMap, BTreeSet};

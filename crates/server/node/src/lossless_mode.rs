@@ -15,11 +15,11 @@ pub(crate) use info::{InfoContext, supersession_reason};
 pub(crate) use requests::{Answer, Goal, Request};
 pub(crate) use upstream::Upstream;
 
-use crate::config::Config;
 use crate::file_owner::FileOwner;
 use authority::access::WitnessLease;
 use authority::mode::{Mode, ModeChange};
 use cluster::message::Lossless;
+use config::Config;
 use copy::Provenance;
 use keeper_link::KeeperLink;
 use lossless::{

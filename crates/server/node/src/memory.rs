@@ -16,7 +16,6 @@ use defrag::Defragmenter;
 pub(crate) use info::MemoryStats;
 pub(crate) use oom_score::{OomScore, ScoreResult};
 
-use crate::config;
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
 use crate::scripting::Scripting;

@@ -3,8 +3,7 @@
 use crate::blocked::{BlockedClients, Pause, Waits};
 use crate::clients::{ClientLimits, ClientLists, Monitors};
 use crate::clustering::ClusterState;
-use crate::config::ConfigSet;
-use crate::config::{Allowed, Config, ConfigRewriter};
+use crate::config_rewriter::ConfigRewriter;
 use crate::data::Store;
 use crate::debug_switches::DebugSwitches;
 use crate::failover::Failover;
@@ -36,6 +35,7 @@ use crate::snapshot::Snapshot;
 use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
 use authority::restart::Mode;
 use authority::role::Role;
+use config::{Allowed, Config, ConfigSet};
 use deployment::{Manager, Reliance};
 use lossless::WitnessService;
 use machine::{

@@ -20,9 +20,9 @@ pub(crate) use recent_stream::RecentStream;
 pub(crate) use repl_info::SavedReplInfo;
 pub(crate) use set_aside::SetAside;
 
-use crate::config::{self, Config};
 use crate::recovery::DataFile;
 use crate::statistics::Field;
+use config::Config;
 use machine::{AnyMessage, ConnId, FileId, Instant, Now, Out, Span, Ticket};
 use session::{Awaited, Sessions};
 use store::rdb::{LoadOptions, Settings};

@@ -4,8 +4,8 @@ mod full_sync;
 mod info;
 mod rdb_transfer;
 
-use crate::config::{Config, Repl};
 use crate::replication_stream::ReplicationStream;
+use config::{Config, Repl};
 use machine::{ConnId, Instant, Level, Out, Span};
 use rdb_transfer::RdbTransfers;
 use replication::{

@@ -1,7 +1,7 @@
 //! Starts the proxy of a running server, for `CONFIG SET proxy-port`. The process does that,
 //! because the proxy needs a thread and file descriptors.
 
-use crate::config::{Change, Config, ConfigSet};
+use config::{Change, Config, ConfigSet};
 use machine::{Address, ConnId, Out};
 
 const DIRECTIVE: &str = "proxy-port";

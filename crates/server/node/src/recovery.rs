@@ -30,7 +30,6 @@ pub use record_file::restart_record_name;
 pub(crate) use record_updates::{FileStatus, Role};
 pub(crate) use safety_copy::{DataVersion, Purpose, SafetyCopy};
 
-use crate::config::Config;
 use crate::replica::PrimaryLink;
 use crate::replication_stream::ReplicationStream;
 use attempt::Attempt;
@@ -38,6 +37,7 @@ use authority::restart::{
     Files, Mode, RecoveryState, Relation, Retained, STANDALONE_WAIT_MS, Shutdown, StartupData, Step,
 };
 use cluster::message::RecoveryReport;
+use config::Config;
 use known_replicas::KnownReplicas;
 use machine::{FileId, Instant, Level, Out, Span};
 use record_file::RecordFile;

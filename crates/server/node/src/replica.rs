@@ -10,10 +10,10 @@ pub(crate) use full_sync::{IncomingRdb, NewDataset, SyncedReplInfo};
 pub(crate) use stream_decoder::{CommandEnd, CommandSink, StreamDecoder, changes_no_keys, sink_fn};
 pub(crate) use translate::translate;
 
-use crate::config::Config;
 use authority::discard::Proof;
 use authority::restart::{Loss, Relation};
 use cluster::NodeId;
+use config::Config;
 use core::net::IpAddr;
 use divergence::Backoff;
 use machine::{Action, CloseReason, ConnId, Instant, NetError, Out, Span, Token};

@@ -15,8 +15,8 @@ pub(crate) use trust_code::TrustCode;
 pub(crate) use user_handover::UserHandover;
 pub(crate) use verification::Verification;
 
-use crate::config::{self, Config};
 use crate::file_owner::FileOwner;
+use config::Config;
 use deployment::{Entry, Key, Report, Settings, Stamp, Version};
 use lossless::TextFile;
 use machine::{FileError, FileOutput, Instant, Out, Ticket};

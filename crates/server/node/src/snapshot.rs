@@ -5,9 +5,9 @@ mod export;
 mod format;
 mod shared_buffers;
 
-use crate::config::Config;
 use backpressure::Pressure;
 pub(crate) use backpressure::PressureLimits;
+use config::Config;
 use export::{Export, Progress, leftover};
 pub(crate) use format::SnapshotFormat;
 use machine::{AnyMessage, ConnId, FileError, FileId, FileOutput, Instant, Out, Span, Ticket};

@@ -17,7 +17,7 @@ pub(crate) use info_format::Field;
 pub(crate) use slot_counters::{SlotCounters, SlotStats, is_in_shard};
 pub(crate) use wire::number::human;
 
-use crate::config::LatencyConfig;
+use config::LatencyConfig;
 use latency::Latency;
 use rates::Rates;
 use std::collections::BTreeMap;

@@ -3,7 +3,7 @@
 use crate::report::{Check, Finding, Report, Severity};
 use client::reply::text;
 use client::{Connection, Result};
-use node::config::{self, Config, Directive, Kind, Support};
+use config::{Config, Directive, Kind, Support};
 use wire::value::Value;
 use wire::words;
 

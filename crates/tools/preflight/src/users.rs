@@ -2,7 +2,7 @@
 
 use crate::report::{Check, Report, Severity};
 use client::{Connection, Result};
-use node::config::Config;
+use config::Config;
 use wire::value::Value;
 
 pub(crate) fn check(connection: &mut Connection, node: &str, report: &mut Report) -> Result<()> {

@@ -13,6 +13,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("machine", &[]),
     ("connector", &["wire", "machine"]),
     ("session", &["wire", "machine"]),
+    ("planner", &["wire"]),
     ("authority", &["machine"]),
     ("store", &["wire", "machine"]),
     ("script", &["wire", "machine"]),
@@ -20,6 +21,10 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("lossless", &["wire", "machine", "connector", "authority"]),
     ("deployment", &["wire", "machine", "connector", "authority", "lossless", "planner"]),
     ("cluster", &["wire", "machine", "authority"]),
+    (
+        "config",
+        &["wire", "machine", "connector", "session", "store", "lossless", "cluster", "deployment"],
+    ),
     (
         "node",
         &[
@@ -34,6 +39,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "lossless",
             "cluster",
             "deployment",
+            "config",
         ],
     ),
     ("sentinel", &["wire", "machine", "connector", "session", "authority"]),
@@ -42,12 +48,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("driver", &["machine", "tls"]),
     ("http-server", &["machine"]),
     ("object-storage", &[]),
-    ("planner", &["wire"]),
     ("client", &["wire", "connector", "planner", "tls"]),
     ("recovery", &["authority", "lossless", "client", "planner"]),
     ("benchmark", &["wire", "machine", "client", "driver"]),
     ("cli", &["wire", "machine", "client", "store"]),
-    ("preflight", &["wire", "client", "node"]),
+    ("preflight", &["wire", "client", "config"]),
     ("survey", &["wire", "client", "planner"]),
     ("transfer", &["wire", "client", "planner", "store", "object-storage"]),
     (
@@ -88,6 +93,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "connector",
             "lossless",
             "deployment",
+            "config",
             "node",
             "cluster",
             "sentinel",

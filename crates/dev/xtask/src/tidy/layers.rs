@@ -26,7 +26,7 @@ const CRATES: [Layers; 3] = [
         src: NODE_SRC,
         main_type: "Node",
         upper: &["flows", "request", "command"],
-        shared: &["Config", "CommandDispatch", "Statistics", "Store", "DebugSwitches"],
+        shared: &["CommandDispatch", "Statistics", "Store", "DebugSwitches"],
     },
     Layers {
         src: "crates/server/cluster/src/",
@@ -95,9 +95,7 @@ impl Layers {
         };
         let types = fields.split(|c: char| !c.is_alphanumeric());
         for name in types.filter(|name| !name.is_empty() && !self.shared.contains(name)) {
-            // Configuration structs have public fields, and some share a component's name.
-            let mut parts = files.iter().filter(|source| !source.path.contains("/src/config"));
-            let found = parts.find_map(|source| Some((source, body(source, name)?)));
+            let found = files.iter().find_map(|source| Some((source, body(source, name)?)));
             if let Some((source, (at, fields))) = found
                 && let Some(open) = words_in(fields, "pub").next()
             {

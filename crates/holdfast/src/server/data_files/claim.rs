@@ -2,7 +2,7 @@
 
 use super::keys;
 use super::lock::{Lock, LockOutcome};
-use node::config::Config;
+use config::Config;
 use std::path::Path;
 
 /// An RDB file name or AOF directory name that can be locked for one server.

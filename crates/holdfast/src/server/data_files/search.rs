@@ -4,7 +4,7 @@ use super::claim::Claim;
 use super::lock::{Holder, Lock, LockOutcome};
 use super::lock_dir;
 use super::ports::{self, Ports};
-use node::config::Config;
+use config::Config;
 use std::fs::File;
 use std::path::Path;
 use std::time::Duration;

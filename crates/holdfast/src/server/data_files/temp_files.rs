@@ -3,7 +3,7 @@
 //! Their names contain the pid recorded in the lock file and the data name that this server now
 //! holds, so only files of a previous lock holder are removed.
 
-use node::config::Config;
+use config::Config;
 use std::fs;
 use std::path::{Path, PathBuf};
 

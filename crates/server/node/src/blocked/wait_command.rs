@@ -1,10 +1,10 @@
 //! Clients blocked in WAIT or WAITAOF until their writes are replicated or fsynced.
 
 use crate::blocked::keys::{DEMOTED, ReplyContext};
-use crate::config::Config;
 use crate::persistence::Persistence;
 use crate::primary::ReplicaLinks;
 use crate::statistics::Statistics;
+use config::Config;
 use machine::{ConnId, Instant, Out};
 use replication::Replicas;
 use session::Awaited;

@@ -2,8 +2,8 @@
 
 use super::output::counted;
 use super::{client_stats, kind};
-use crate::config::{Config, OutputLimit};
 use crate::primary::ReplicaLinks;
+use config::{Config, OutputLimit};
 use machine::{ConnId, Instant, Level, Out, Span};
 use replication::ReplicaState;
 use session::{Awaited, ClientType, Session, Sessions};

@@ -1,7 +1,7 @@
 //! Derives the keys of the cluster bus from the passwords that the servers use for each other.
 
-use crate::config::Config;
 use cluster::BusAccess;
+use config::Config;
 use connector::Credentials;
 use machine::{Instant, Span};
 use session::acl::{Acl, Databases, User, password_digest};
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     fn accepts(lines: &str, password: &str) -> bool {
-        let mut config = crate::config::read(lines.as_bytes(), &mut |_| Ok(Vec::new())).unwrap();
+        let mut config = config::read(lines.as_bytes(), &mut |_| Ok(Vec::new())).unwrap();
         config.deployment.name = "shop".into();
         let access = BusAccessFeed::default().update(&config, false).unwrap();
         access.accepted_keys.contains(&password_digest(password.as_bytes()))

@@ -3,10 +3,10 @@
 //! The proxy could send CLUSTER SLOTS, but that command may be renamed or disabled.
 
 use super::topology_replies;
-use crate::config::Config;
 use crate::shared_settings::is_own_user;
 use cluster::Topology;
 use cluster::topology::{ClientLink, NodeView};
+use config::Config;
 use connector::{DeploymentMap, ShardRoute, SlotMap, Target};
 use machine::{Address, Out};
 use session::acl::DEFAULT_USER;

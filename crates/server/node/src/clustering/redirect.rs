@@ -3,11 +3,11 @@
 
 use super::ClusterState;
 use super::topology_replies::{endpoint, link_of};
-use crate::config::cluster::Cluster;
 use crate::data::is_live;
 use crate::migrate::Migrations;
 use crate::scripting::Scripting;
 use cluster::NodeView;
+use config::cluster::Cluster;
 use machine::Now;
 use session::Session;
 use std::fmt;

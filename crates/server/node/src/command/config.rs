@@ -1,13 +1,13 @@
 //! CONFIG GET, SET and REWRITE.
 
 use super::secrets::Permissions;
-use crate::config::{Access, Change, Config, ConfigSet, Directive, Extent, find, matching};
 use crate::listeners::{rebind_error, rebound_directive};
 use crate::node::Node;
 use crate::persistence::DirCheckResult;
 use crate::proxy_start::ProxyStartResult;
 use crate::request::{LOADING, RequestContext};
 use crate::shared_settings::FIXED_WHILE_LOADING;
+use config::{Access, Change, Config, ConfigSet, Directive, Extent, find, matching};
 use machine::{AnyMessage, ConnId, FileError, FileOutput, Level, Now, Out, Ticket};
 use session::{Awaited, Session};
 use std::path::{Path, PathBuf};
@@ -34,7 +34,7 @@ impl Node {
             Err(error) => return reply.error(&error),
         };
         let checked = self.check_declaration(&mut config, &changes);
-        if let Err(why) = crate::config::cluster::check_ports(&config).and(checked) {
+        if let Err(why) = config::cluster::check_ports(&config).and(checked) {
             let name = changes[0].0.name;
             return reply.error(&format!("{FAILED} '{name}') - {why}"));
         }

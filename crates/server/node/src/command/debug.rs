@@ -4,10 +4,10 @@ mod links;
 mod protocol;
 mod reload;
 
-use crate::config::Extent;
 use crate::node::Node;
 use crate::replication_stream::new_id;
 use crate::request::RequestContext;
+use config::Extent;
 use machine::{Action, Crash, Span};
 use session::Session;
 use store::digest::Digest;

@@ -3,7 +3,7 @@
 use crate::memory::MemoryStats;
 use crate::node::Node;
 use crate::statistics::Field;
-use crate::{REDIS_VERSION, VERSION, config};
+use crate::{REDIS_VERSION, VERSION};
 use machine::{IoThreadMetrics, Now, Out};
 use session::{Mode, Session};
 use std::borrow::Cow;

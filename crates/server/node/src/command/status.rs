@@ -2,7 +2,7 @@
 
 use super::cluster;
 use crate::clustering::ClusterState;
-use crate::config;
+
 use crate::node::Node;
 use crate::statistics::LogType;
 use authority::mode::Requirement;

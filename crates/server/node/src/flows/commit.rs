@@ -5,10 +5,10 @@
 //! commands, expiry, eviction and MIGRATE.
 
 use super::notifications::INVALIDATING_EVENTS;
-use crate::config::DEFAULT_BACKLOG_SIZE;
 use crate::node::Node;
 use crate::replication_stream::Change;
 use authority::access::Operation;
+use config::DEFAULT_BACKLOG_SIZE;
 use machine::{Now, Out, Span};
 use replication::Extension;
 use store::effects::EffectsSummary;

@@ -2,7 +2,7 @@
 
 use crate::blocked::hold;
 use crate::clustering::{ClusterState, ReplicationContext, common_slot};
-use crate::config;
+
 use crate::node::Node;
 use crate::recovery::Purpose;
 use authority::access::Operation;

@@ -7,12 +7,12 @@ mod returned_clients;
 mod settings;
 
 use crate::clustering::ClusterState;
-use crate::config::{Change, Config};
 use crate::member::ShardRole;
 use crate::node::Node;
 use authority::mode::{ModeChange, Requirement, Supersession};
 use cluster::message::ToCluster;
 use cluster::{NodeId, NodeView};
+use config::{Change, Config};
 use deployment::{ClusterNode, Manager, Report, Situation};
 use lossless::{Address, DeploymentId, Membership};
 use machine::{Action, Event, Instant, Level, Now, Out};

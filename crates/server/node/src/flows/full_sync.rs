@@ -1,6 +1,5 @@
 //! Full syncs: receiving a snapshot from the primary, and sending snapshots to replicas.
 
-use crate::config::Config;
 use crate::file_owner::FileOwner;
 use crate::node::Node;
 use crate::persistence::{LoadSource, SavedReplInfo};
@@ -11,6 +10,7 @@ use crate::replication_stream::new_id;
 use crate::snapshot::SnapshotFormat;
 use authority::discard::{Proof, Resync};
 use authority::restart::{LateReplicaAction, Loss, Relation};
+use config::Config;
 use machine::{ConnId, FileError, FileOutput, Level, Now, Out, Ticket};
 use replication::{FullResync, ReplicationIds, Target};
 use store::rdb::{Format, LoadOptions, Settings};

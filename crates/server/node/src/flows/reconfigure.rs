@@ -1,11 +1,11 @@
 //! Applies configuration changes, either at once or after the I/O that they need has succeeded.
 
-use crate::config::{self, Config, SizeLog};
 use crate::listeners::{ListenOutcome, RebindResult};
 use crate::lossless_mode::Goal;
 use crate::memory::ScoreResult;
 use crate::node::Node;
 use crate::statistics::LogType;
+use config::{Config, SizeLog};
 use machine::{Action, FileError, FileOutput, HostSettings, Level, Out, Span, Ticket};
 use session::Awaited;
 

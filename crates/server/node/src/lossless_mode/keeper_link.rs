@@ -1,7 +1,7 @@
 //! Tells the [lease keeper](lossless::LeaseKeeper) of each renewal, so that it can continue them.
 
 use super::LosslessMode;
-use crate::config::{self, Config};
+use config::Config;
 use lossless::{Instruction, Renewal};
 use machine::{Address, Out};
 

@@ -1,6 +1,6 @@
 //! Decides when [active defragmentation](store::defrag) runs, and how much time it gets.
 
-use crate::config::Defrag;
+use config::Defrag;
 use machine::{Action, Instant, Level, Out, ProcessMetrics, Span};
 use std::fmt::Display;
 use store::defrag::{DefragCounts, DefragPass};

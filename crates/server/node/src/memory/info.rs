@@ -2,9 +2,9 @@
 
 use super::{Memory, MemoryUsers};
 use crate::clients::{client_stats, kind};
-use crate::config::Config;
 use crate::scripting::{FunctionSizes, ScriptSizes};
 use crate::statistics::{Field, human};
+use config::Config;
 use machine::{Out, ProcessMetrics};
 use session::{ClientType, Session, Sessions};
 use store::keyspace::Keyspace;

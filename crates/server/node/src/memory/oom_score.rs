@@ -3,9 +3,9 @@
 //! The score is a file in `/proc`. `relative` adds to its original value and `no` restores that.
 //! The score depends on the role, so that replicas can be killed first.
 
-use crate::config::{Change, Config};
 use crate::file_owner::FileOwner;
 use crate::persistence::FileIds;
+use config::{Change, Config};
 use machine::{ConnId, FileError, FileOp, FileOutput, Level, OpenMode, Out, Ticket};
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -21,7 +21,7 @@ mod rewrite;
 mod writer;
 
 use super::{FileIds, Sizes, TruncatedFile};
-use crate::config;
+
 use crate::file_owner::FileOwner;
 use crate::recent_writes::RecentWrites;
 use crate::replication_stream::ReplicationStream;
@@ -132,31 +132,15 @@ pub(crate) enum AofAction {
     Exit,
 }
 
-impl config::Aof {
-    fn path(&self, name: &str) -> String {
-        format!("{}/{name}", self.dirname)
-    }
+fn write_manifest(config: &config::Aof, manifest: &Manifest) -> FileOp {
+    FileOp::Replace { path: config.manifest(), data: manifest.to_string().into_bytes() }
+}
 
-    fn manifest_name(&self) -> String {
-        format!("{}.manifest", self.filename)
-    }
-
-    /// The path of the manifest.
-    pub(crate) fn manifest(&self) -> String {
-        self.path(&self.manifest_name())
-    }
-
-    fn write_manifest(&self, manifest: &Manifest) -> FileOp {
-        let path = self.manifest();
-        FileOp::Replace { path, data: manifest.to_string().into_bytes() }
-    }
-
-    fn policy(&self) -> FsyncPolicy {
-        match self.fsync.as_str() {
-            "always" => FsyncPolicy::Always,
-            "no" => FsyncPolicy::No,
-            _ => FsyncPolicy::EverySecond,
-        }
+fn fsync_policy(config: &config::Aof) -> FsyncPolicy {
+    match config.fsync.as_str() {
+        "always" => FsyncPolicy::Always,
+        "no" => FsyncPolicy::No,
+        _ => FsyncPolicy::EverySecond,
     }
 }
 
@@ -231,7 +215,7 @@ impl Aof {
             let (from, dir) = (config.filename.clone(), &config.dirname);
             let text = format_args!("Moving the append-only file {from} into directory {dir}");
             out.log(Level::Notice, text);
-            ops.push(config.write_manifest(&found));
+            ops.push(write_manifest(config, &found));
             ops.push(FileOp::Rename { to: config.path(&from), from });
         }
         // If the previous process was killed, data that was readable may not be fsynced yet.
@@ -254,7 +238,7 @@ impl Aof {
             let path = config.path(&config.manifest_name());
             FileOp::Rename { from: path.clone(), to: path }
         } else {
-            config.write_manifest(&self.manifest)
+            write_manifest(config, &self.manifest)
         });
         self.stage = Stage::Opening(OpSequence::new(FileOwner::Aof, ops, out), file);
     }
@@ -676,7 +660,7 @@ impl Aof {
         let Some(writer) = &mut self.writer else { return };
         writer.write(stream, config.timestamps.then(|| now.wall.secs()), out);
         let skips_fsync = activity.is_saving && config.no_fsync_on_rewrite;
-        let policy = if skips_fsync { FsyncPolicy::No } else { config.policy() };
+        let policy = if skips_fsync { FsyncPolicy::No } else { fsync_policy(config) };
         self.fsync_always = policy == FsyncPolicy::Always;
         out.set_log_wait(match (self.fsync_always, activity.accepts_writes) {
             (true, _) => LogWait::Sync,

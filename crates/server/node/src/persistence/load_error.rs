@@ -1,6 +1,6 @@
 //! Errors in loading an RDB file or AOF, with repair instructions for the operator.
 
-use crate::config::Config;
+use config::Config;
 use store::rdb::LoadError;
 
 /// Why a file cannot be loaded, and how to repair it.

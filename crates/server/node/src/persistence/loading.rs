@@ -9,9 +9,9 @@ use super::aof_gaps::GapCheck;
 use super::aof_replay::{AofReplay, FileEnd};
 use super::load_error::{LoadFailure, RejectedCommand};
 use super::rdb_parser::{Chunk, Parsed, RdbParser};
-use crate::config::Rdb;
 use crate::file_owner::FileOwner;
 use crate::replica::CommandSink;
+use config::Rdb;
 use machine::{
     AnyMessage, FileError, FileErrorKind, FileId, FileOp, FileOutput, Instant, Level, OpenMode,
     Out, Ticket,

@@ -1,6 +1,5 @@
 //! Renames the files of a server that is to start without them, by appending `.damaged-TIME`.
 
-use crate::config;
 use crate::file_owner::FileOwner;
 use machine::{FileError, FileErrorKind, FileOp, FileOutput, Level, Now, Out, Ticket};
 use std::collections::VecDeque;

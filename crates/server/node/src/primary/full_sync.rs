@@ -2,8 +2,8 @@
 
 use super::ReplicaLinks;
 use super::rdb_transfer::Step;
-use crate::config::Repl;
 use crate::persistence::FileIds;
+use config::Repl;
 use machine::{ConnId, FileError, FileOutput, Instant, Level, Out, Span, Ticket};
 use replication::{Replica, ReplicaState, ReplicationId};
 use store::rdb::{Format, Vendor};

@@ -4,7 +4,7 @@
 //! would resync, but after a restart of all servers the deployment would have lost its data.
 
 use super::record::{DataFile, Record, Stamp};
-use crate::config::Config;
+use config::Config;
 
 /// The data file to load, if that is not the one that `appendonly` names. `record` is the content
 /// of the restart record, and `stat` returns the stamp of an existing file.

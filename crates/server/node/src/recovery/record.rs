@@ -5,9 +5,9 @@
 //! older versions still find `history`, `previous` and `replicas`.
 
 use super::group::Group;
-use crate::config::Config;
 use crate::memory::Allowance;
 use authority::restart::Retained;
+use config::Config;
 use replication::{ReplicationId, ReplicationIds, Target};
 use std::fmt;
 use std::str::FromStr;

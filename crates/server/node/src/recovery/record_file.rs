@@ -4,9 +4,9 @@
 //! are therefore known before a load that is requested later has ended.
 
 use super::record::{DataFile, FileVersion, Record, Stamp};
-use crate::config::Config;
 use crate::file_owner::FileOwner;
 use authority::restart::Shutdown;
+use config::Config;
 use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket};
 use replication::ReplicationId;
 

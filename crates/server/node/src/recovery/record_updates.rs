@@ -1,9 +1,9 @@
 //! Keeps the restart record current while the node runs, and closes it at a shutdown.
 
 use super::{DataFile, Recovery};
-use crate::config::Config;
 use crate::memory::Allowance;
 use authority::restart::Mode;
+use config::Config;
 use machine::{FileError, FileOutput, Instant, Out, Ticket};
 use replication::{ReplicationIds, Target};
 

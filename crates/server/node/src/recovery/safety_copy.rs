@@ -5,8 +5,8 @@
 //! | `dump-discarded-1.rdb` to `-3.rdb` | writes that lost against other data, newest first |
 //! | `dump-kept-<time>.rdb` | the operator's file, or the last copy of data; never removed |
 
-use crate::config::Config;
 use crate::file_owner::FileOwner;
+use config::Config;
 use machine::{FileError, FileOp, FileOutput, Instant, Level, Now, Out, Span, Ticket};
 use replication::ReplicationId;
 

@@ -5,9 +5,9 @@
 //! second keyspace, which is swapped in atomically.
 
 use super::PrimaryLink;
-use crate::config::Rdb;
 use crate::file_owner::FileOwner;
 use crate::persistence::SavedReplInfo;
+use config::Rdb;
 use machine::{FileError, FileId, FileOp, FileOutput, Instant, OpenMode, Out, Ticket};
 use replication::FullResync;
 use std::collections::BTreeSet;

@@ -2,7 +2,7 @@
 
 use super::SharedSettings;
 use super::edit::{Edit, error, load_error};
-use crate::config::Config;
+use config::Config;
 use deployment::{Entry, Key, Progress, Proposal, Quorum, Settings, Version, escape};
 use machine::{ConnId, Instant};
 

@@ -1,7 +1,7 @@
 //! A client's command that changes the settings, and the entries that follow from it.
 
 use super::{SharedSettings, logins, restore_value, set_value, value_of};
-use crate::config::{self, Change, Config};
+use config::{Change, Config};
 use deployment::{Entry, Key, Quorum, Version};
 use session::acl::{DEFAULT_USER, FollowUp, change_users};
 use wire::command::CommandId;

@@ -1,6 +1,6 @@
 //! How the servers authenticate to each other, and the changes that would stop them.
 
-use crate::config::Config;
+use config::Config;
 use connector::Credentials;
 use deployment::{Login, Quorum};
 use session::acl::{Acl, DEFAULT_USER, Databases, User, password_hash};

@@ -3,8 +3,8 @@
 //! A client's address proves nothing, because a proxy on the server's host makes every client look
 //! local. The code is not logged, because a log has more readers, and may be turned off.
 
-use crate::config::Config;
 use crate::file_owner::FileOwner;
+use config::Config;
 use lossless::TextFile;
 use machine::{FileError, FileOp, FileOutput, Instant, Out, Ticket};
 use session::acl::password_hash;

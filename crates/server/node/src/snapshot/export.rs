@@ -10,8 +10,8 @@
 
 use super::format::{Encoder, SnapshotFormat};
 use super::shared_buffers::SharedBuffers;
-use crate::config::Rdb;
 use crate::file_owner::FileOwner;
+use config::Rdb;
 use machine::{
     AnyMessage, ConnId, FileError, FileId, FileOp, FileOutput, Instant, OpenMode, Out, Span, Ticket,
 };

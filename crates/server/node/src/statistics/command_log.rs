@@ -1,6 +1,6 @@
 //! The command logs: slow commands (SLOWLOG), large requests and large replies.
 
-use crate::config::EntryLimits;
+use config::EntryLimits;
 use std::collections::VecDeque;
 use wire::reply::Reply;
 

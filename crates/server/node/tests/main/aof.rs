@@ -2,8 +2,8 @@
 
 use crate::deployment::{Deployment, ip, line};
 use crate::replication::writer;
+use config::Aof;
 use machine::Span;
-use node::config::Aof;
 use std::cell::Cell;
 
 thread_local! {

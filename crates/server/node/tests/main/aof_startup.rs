@@ -1,8 +1,8 @@
 //! What a server does with an AOF that it cannot simply continue.
 
 use crate::deployment::{Deployment, line};
+use config::Aof;
 use machine::Span;
-use node::config::Aof;
 
 const MANIFEST: &str = "appendonlydir/appendonly.aof.manifest";
 /// Later releases have to recognise this name.

@@ -1,8 +1,8 @@
 //! Scripts that run for seconds: what continues concurrently, and what has to wait.
 
 use crate::deployment::{Client, Deployment, line, replies, request};
+use config::Allowed;
 use machine::Span;
-use node::config::Allowed;
 
 /// A script in which `rest(n)` lasts for n seconds, or up to one less.
 fn eval(text: &str) -> Vec<u8> {

@@ -1,7 +1,7 @@
 //! The test fixture: simulated servers on separate hosts, each with a client.
 
+use config::{Admission, Config, Repl};
 use machine::{Address, Span};
-use node::config::{Admission, Config, Repl};
 use node::{Node, Setup, SharedSettings};
 use sim::local_client::{ClientQueue, LocalClient};
 use sim::{HostId, World};

@@ -1,8 +1,8 @@
 //! Servers that get the defaults of a deployment while they already have data.
 
 use crate::deployment::{Deployment, ip};
+use config::Config;
 use machine::Span;
-use node::config::Config;
 use std::cell::Cell;
 
 const KEYS: usize = 300;

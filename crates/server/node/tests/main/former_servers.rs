@@ -2,8 +2,8 @@
 //! and with a password that has since been revoked.
 
 use crate::deployment::{Deployment, ip, line, replies};
+use config::Config;
 use machine::Span;
-use node::config::Config;
 use std::cell::Cell;
 
 /// The only founder that has stayed.

@@ -7,8 +7,8 @@ mod replies;
 mod roles;
 
 use crate::deployment::{Client, Deployment, ip, line, show};
+use config::Config;
 use machine::Span;
-use node::config::Config;
 
 const WITNESSES: [usize; 3] = [2, 3, 4];
 

@@ -1,7 +1,7 @@
 //! Without a password, the image's server and a Sentinel accept only private addresses.
 
+use config::{Config, read_sentinel, read_unprotected};
 use machine::{ConnId, Instant, Out, Peer, Stopwatch};
-use node::config::{Config, read_sentinel, read_unprotected};
 use session::Sessions;
 
 fn accepts(config: &Config, ip: [u8; 4]) -> bool {

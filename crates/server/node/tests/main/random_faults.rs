@@ -2,8 +2,8 @@
 
 use crate::deployment::{Deployment, line};
 use crate::replication::writer;
+use config::Config;
 use machine::Span;
-use node::config::Config;
 
 const SERVERS: usize = 4;
 

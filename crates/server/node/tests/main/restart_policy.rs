@@ -1,8 +1,8 @@
 //! The restart policy outside a cluster: whose data counts after a primary has restarted.
 
 use crate::deployment::{Deployment, ip, line, with_replica};
+use config::{Config, Repl};
 use machine::Span;
-use node::config::{Config, Repl};
 
 const RECORD: &str = "replicas-6379.conf";
 

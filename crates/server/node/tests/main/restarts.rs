@@ -2,8 +2,8 @@
 
 use crate::deployment::{Client, Deployment, line, say, show, with_replica};
 use crate::replication::writer;
+use config::Config;
 use machine::Span;
-use node::config::Config;
 use wire::value::Value;
 
 /// Configures server 1 as a replica of server 0.

@@ -14,8 +14,8 @@
 mod transcript;
 
 use crate::deployment::{Deployment, DeploymentSpec, Health, Outcome};
+use config::Aof;
 use machine::Span;
-use node::config::Aof;
 use sim::InboundPolicy;
 use sim::local_client::show;
 use std::fmt::Write;

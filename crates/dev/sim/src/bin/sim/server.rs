@@ -7,8 +7,8 @@ use crate::setup::{load_settings, new_node};
 use cluster::NodeId;
 use cluster::message::ToNode;
 use cluster::topology::{Lease, Topology};
+use config::{Admission, Aof, Config, Repl};
 use machine::{Address, ConnId, Event, Instant, Machine, Now, Out, Parsed, Parser};
-use node::config::{Admission, Aof, Config, Repl};
 use node::{LeaseKeeper, Node};
 use sim::{HostId, World};
 use std::cell::{Cell, RefCell};
@@ -137,7 +137,7 @@ pub(crate) struct Tuning {
 
 impl Default for Tuning {
     fn default() -> Self {
-        let defaults = node::config::cluster::Cluster::default();
+        let defaults = config::cluster::Cluster::default();
         Tuning {
             replica_no_failover: defaults.replica_no_failover,
             fast_failover: defaults.fast_failover,
@@ -164,7 +164,7 @@ impl Settings {
             port: PORT,
             save: self.save.clone(),
             aof: self.aof.clone(),
-            cluster: node::config::cluster::Cluster {
+            cluster: config::cluster::Cluster {
                 enabled: !self.standalone,
                 node_timeout: self.node_timeout,
                 require_full_coverage: self.full_coverage,
@@ -174,7 +174,7 @@ impl Settings {
                 allow_replica_migration: self.tuning.allow_replica_migration,
                 migration_barrier: self.tuning.migration_barrier,
                 allow_reads_when_down: self.tuning.allow_reads_when_down,
-                ..node::config::cluster::Cluster::default()
+                ..config::cluster::Cluster::default()
             },
             repl_backlog_size: self.backlog,
             // As `up` has it.
@@ -226,7 +226,7 @@ pub(crate) fn start(
         if is_standalone {
             return Box::new(NoControlPlane);
         }
-        let config = node::config::cluster::control(&config());
+        let config = config::cluster::control(&config());
         Box::new(ObservedCluster::new(cluster::Setup { config, seed, node }))
     });
     world.group_as_process(&[node, bus]);

@@ -1,7 +1,7 @@
 //! What all kinds of simulated deployments are built from.
 
+use config::Config;
 use machine::Address;
-use node::config::Config;
 use node::{Node, SharedSettings};
 use sim::local_client::{ClientQueue, LocalClient};
 use sim::{HostId, World};

@@ -101,8 +101,7 @@ impl Node {
                 Level::Notice,
                 format_args!("Deployment settings, version {version}: {key} {action}"),
             );
-            let directive =
-                if let Key::Directive(name) = key { crate::config::find(name) } else { None };
+            let directive = if let Key::Directive(name) = key { config::find(name) } else { None };
             let value = directive.map(|directive| self.config.value(directive));
             let entry = Entry::new("settings-changed", now)
                 .with("version", version)

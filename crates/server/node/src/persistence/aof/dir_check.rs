@@ -5,8 +5,8 @@
 
 use super::create_incr_file;
 use super::op_sequence::{OpSequence, Step};
-use crate::config::{self, Change, ConfigSet};
 use crate::file_owner::FileOwner;
+use config::{Change, ConfigSet};
 use machine::{ConnId, FileError, FileOp, FileOutput, Out, Ticket};
 
 /// The checks in progress.

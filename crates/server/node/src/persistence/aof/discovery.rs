@@ -2,7 +2,7 @@
 
 use super::fsync_marker::FsyncMarker;
 use super::op_sequence::{OpSequence, Step};
-use crate::config;
+
 use crate::file_owner::FileOwner;
 use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket};
 use store::aof::{AofFile, Manifest, ManifestError};

@@ -5,7 +5,6 @@
 //! that has a hole on the disk. An empty file tells that process to write a new base instead. The
 //! marker needs no fsync itself: a reboot that loses it also empties the page cache.
 
-use crate::config;
 use crate::file_owner::FileOwner;
 use machine::{FileId, FileOp, OpenMode, Out, Ticket};
 

@@ -6,8 +6,8 @@
 use super::discovery::Discovery;
 use super::op_sequence::{OpSequence, Step};
 use super::writer::AofWriter;
-use super::{Aof, AofAction, DiscoveryGoal, Stage, create_incr_file};
-use crate::config;
+use super::{Aof, AofAction, DiscoveryGoal, Stage, create_incr_file, write_manifest};
+
 use crate::file_owner::FileOwner;
 use crate::persistence::FileIds;
 use crate::replication_stream::ReplicationStream;
@@ -193,7 +193,7 @@ impl Aof {
             FileOp::Open { file, path, mode: OpenMode::Log },
         ];
         if let Stage::On = self.stage {
-            ops.push(config.write_manifest(&manifest));
+            ops.push(write_manifest(config, &manifest));
         }
         self.rewrite = Rewrite::Opening(OpSequence::new(FileOwner::Aof, ops, out), file, manifest);
     }
@@ -206,7 +206,7 @@ impl Aof {
         let ops = [
             FileOp::Open { file, path, mode: OpenMode::Read },
             FileOp::Close { file },
-            config.write_manifest(&next),
+            write_manifest(config, &next),
         ];
         self.rewrite = Rewrite::Committing(OpSequence::new(FileOwner::Aof, ops, out), next);
     }
@@ -224,7 +224,7 @@ impl Aof {
             out.log(Level::Notice, format_args!("Removing the history file {}", part.name));
             ops.push(FileOp::Remove { path: config.path(&part.name) });
         }
-        ops.push(config.write_manifest(&next));
+        ops.push(write_manifest(config, &next));
         self.rewrite = Rewrite::RemovingHistory(
             OpSequence::new(FileOwner::Aof, ops, out).ignore_missing(),
             next,

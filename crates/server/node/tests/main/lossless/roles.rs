@@ -3,8 +3,8 @@
 use super::{WITNESSES, assert_error, assert_serves, cut, durable, replies, send, shard};
 use super::{prevent_failover, volatile, with_two_replicas};
 use crate::deployment::{Deployment, ip, line};
+use config::Config;
 use machine::Span;
-use node::config::Config;
 use wire::value::Value;
 
 #[test]

@@ -11,9 +11,9 @@ use crate::invariants::History;
 use crate::lossless::Persistence;
 use crate::server::PORT;
 use crate::setup::{Console, load_settings, new_node};
+use config::Config;
 use deployment::{Report, Shape};
 use machine::{Address, Event, Instant, ListenOn, Machine, Now, Out};
-use node::config::Config;
 use node::{Node, SharedSettings};
 use sim::{HostId, SimRng, World};
 use std::cell::{Cell, RefCell};
@@ -314,7 +314,7 @@ impl Site {
         let directives = Rc::clone(&pod.directives);
         world.start_companion(keeper, move |seed| {
             if is_cluster {
-                let config = node::config::cluster::control(&config(&directives));
+                let config = config::cluster::control(&config(&directives));
                 Box::new(cluster::Cluster::new(cluster::Setup { config, seed, node: main }))
             } else {
                 Box::new(proxy::Forwarder::new(proxy::Setup {

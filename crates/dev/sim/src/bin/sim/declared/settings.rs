@@ -6,8 +6,8 @@
 use super::pods::{Set, Site};
 use crate::client::{Client, Connection};
 use crate::deployment::Outcome;
+use config::{Config, find};
 use machine::Span;
-use node::config::{Config, find};
 use sim::World;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! The directives that make the servers of a run a deployment.
 
 use crate::server::{PORT, ip};
+use config::Aof;
 use node::SharedSettings;
-use node::config::Aof;
 use sim::{HostId, World};
 
 /// Names and values of directives.

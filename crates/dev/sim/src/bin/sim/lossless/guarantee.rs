@@ -6,7 +6,7 @@
 use super::servers::Servers;
 use crate::deployment::Outcome;
 use crate::server::{PORT, server_at};
-use node::config::Aof;
+use config::Aof;
 use sim::World;
 use std::collections::BTreeMap;
 

@@ -2,8 +2,8 @@
 
 use super::directives::{Lines, declaration};
 use super::{Directives, Persistence};
+use config::Aof;
 use machine::Span;
-use node::config::Aof;
 use sim::SimRng;
 use std::fmt;
 

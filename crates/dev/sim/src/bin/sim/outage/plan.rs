@@ -3,8 +3,8 @@
 use crate::deployment::DeploymentSpec;
 use crate::lossless::{Change, Spec};
 use crate::server::Settings;
+use config::Aof;
 use machine::Span;
-use node::config::Aof;
 use sim::SimRng;
 use std::fmt;
 

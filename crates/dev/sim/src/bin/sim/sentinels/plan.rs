@@ -2,8 +2,8 @@
 
 use super::bounds;
 use crate::lossless::Spec;
+use config::Aof;
 use machine::Span;
-use node::config::Aof;
 use sim::SimRng;
 use std::fmt;
 

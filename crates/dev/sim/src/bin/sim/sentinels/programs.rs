@@ -4,9 +4,9 @@ use super::plan::DeploymentSpec;
 use crate::lossless::Directives;
 use crate::server::{PORT, ip};
 use crate::setup::{load_settings, new_node};
+use config::Config;
 use machine::{Address, ListenOn, Machine};
 use node::Node;
-use node::config::{self, Config};
 use sentinel::{Sentinel, ServerConfig, Settings, Setup, Words};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
