@@ -37,5 +37,6 @@ mod sentinels;
 mod shared_scripts;
 mod shutdown;
 mod slot_migration;
+mod stream_notes;
 
 pub(crate) use shutdown::ExitTiming;

@@ -52,6 +52,7 @@ mod shutdown;
 mod slot_jobs;
 mod snapshot;
 mod statistics;
+mod stream_note;
 
 pub use fresh_start::FreshStart;
 pub use lossless::LeaseKeeper;

@@ -18,9 +18,6 @@ const ENTRY_OVERHEAD: usize = 64;
 const REFRESH_BYTES: usize = MAX_BYTES / 4;
 /// How long a primary keeps the history without a subscriber. A proxy gives up long before that.
 const LIFETIME: Span = Span::secs(60);
-/// Begins the argument of the PING that sets the position: `messages PREVIOUS NEXT`. After a
-/// replica has come online, a copy of the history follows that line.
-const NOTE_PREFIX: &str = "messages ";
 
 /// A message, or a step to another position if it has no topic.
 struct Entry {
@@ -167,10 +164,9 @@ impl MessageHistory {
         }
     }
 
-    /// Applies a PING of the primary, if that sets the position.
-    pub(crate) fn apply_note(&mut self, ping: &[&[u8]]) {
-        let prefix = NOTE_PREFIX.as_bytes();
-        let Some(mut text) = ping.get(1).and_then(|text| text.strip_prefix(prefix)) else { return };
+    /// Applies the primary's note: `PREVIOUS NEXT`, which sets the position. After a replica has
+    /// come online, a copy of the history follows that line.
+    pub(crate) fn apply_note(&mut self, mut text: &[u8]) {
         let [previous, next] = take_numbers(&mut text).unwrap_or_default();
         if !text.is_empty() && self.replace_with_copy(text).is_none() {
             self.restart_at(0);
@@ -227,7 +223,7 @@ impl MessageHistory {
             (true, true) if joins != self.joins => previous,
             (_, true) => return None,
         };
-        let mut note = format!("{NOTE_PREFIX}{previous} {next}").into_bytes();
+        let mut note = format!("{previous} {next}").into_bytes();
         // A replica that has just come online may be elected before a subscriber has got a position
         // from this primary.
         if joins != self.joins && next != 0 && !self.entries.is_empty() {
@@ -256,13 +252,13 @@ mod tests {
 
     const NOW: Instant = Instant(1);
     /// A note with a copy of the history.
-    const COPY: &[u8] = b"messages 501 501\n100\n101 1 4 8\nnewsa\n1 500 0 0 0\n501 2 0 1\nb";
+    const COPY: &[u8] = b"501 501\n100\n101 1 4 8\nnewsa\n1 500 0 0 0\n501 2 0 1\nb";
 
     /// Lets a primary with a subscriber begin at `position`, and its replicas follow.
     fn lead(primary: &mut MessageHistory, position: u64, replicas: &mut [&mut MessageHistory]) {
         let note = primary.lead((Demand::Subscribers, 1), || position << 2, NOW).expect("a note");
         for replica in replicas {
-            replica.apply_note(&[b"PING", &note]);
+            replica.apply_note(&note);
         }
     }
 
@@ -302,7 +298,7 @@ mod tests {
         new.push(Topic::Shard, b"", b"b");
         let note = new.lead((Demand::NoSubscriber, 2), || 0, NOW).expect("a note");
         assert_eq!(note, COPY);
-        resynced.apply_note(&[b"PING", &note]);
+        resynced.apply_note(&note);
         assert!(resynced.after(100).expect("a position").eq(new.after(100).expect("a position")));
         assert_eq!(after(resynced, 100).as_deref(), Some("a\n1 b"));
     }
@@ -314,7 +310,7 @@ mod tests {
             [("\n100\n", "\nx\n"), ("1 4 8", "1 9 8"), ("2 0 1", "3 0 1"), ("1\nb", "2\nb")];
         for note in damages.map(|(part, by)| with(part, by)) {
             let mut replica = MessageHistory::default();
-            replica.apply_note(&[b"PING", note.as_bytes()]);
+            replica.apply_note(note.as_bytes());
             assert_eq!((replica.position(), replica.entries.len()), (501, 0), "{note}");
         }
     }
@@ -323,16 +319,16 @@ mod tests {
     #[test]
     fn a_note_that_does_not_continue_the_history_discards_it() {
         for (note, kept) in [
-            ("messages 8 8", true),
-            ("messages 8 20", true),
-            ("messages 9 20", false),
-            ("messages 8 0", false),
-            ("messages 8 18446744073709551615", false),
+            ("8 8", true),
+            ("8 20", true),
+            ("9 20", false),
+            ("8 0", false),
+            ("8 18446744073709551615", false),
         ] {
             let mut replica = MessageHistory::default();
-            replica.apply_note(&[b"PING", b"messages 0 7"]);
+            replica.apply_note(b"0 7");
             publish("a", &mut [&mut replica]);
-            replica.apply_note(&[b"PING", note.as_bytes()]);
+            replica.apply_note(note.as_bytes());
             assert_eq!(after(&replica, 7).is_some(), kept, "{note}");
         }
     }
@@ -342,7 +338,7 @@ mod tests {
         let [old, restarted, replica] = &mut <[MessageHistory; 3]>::default();
         lead(old, 100, &mut [replica]);
         let mut lead_unused = || restarted.lead((Demand::NoSubscriber, 1), || 0, NOW);
-        replica.apply_note(&[b"PING", &lead_unused().expect("a note")]);
+        replica.apply_note(&lead_unused().expect("a note"));
         assert_eq!((after(replica, 100), lead_unused()), (None, None));
     }
 
@@ -367,7 +363,7 @@ mod tests {
         lead(&mut history, 100, &mut []);
         let notes = [0, 59, 60]
             .map(|secs| history.lead((Demand::NoSubscriber, 1), || 0, NOW + Span::secs(secs)));
-        assert_eq!(notes, [None, None, Some("messages 100 0".into())]);
+        assert_eq!(notes, [None, None, Some("100 0".into())]);
         assert!(!history.is_on());
     }
 }

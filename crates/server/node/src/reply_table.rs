@@ -5,9 +5,10 @@
 
 mod notes;
 
-pub(crate) use notes::{BEGIN_GROUP, GroupInput, GroupNote, Record, scan_group};
+pub(crate) use notes::{GroupInput, Record, scan_group};
 
 use crate::message_history::MessageHistory;
+use crate::stream_note::StreamNote;
 use machine::{Instant, Span};
 use session::{ReplyLog, ReplyRun};
 use std::collections::{BTreeMap, VecDeque};
@@ -121,10 +122,13 @@ impl ReplyTable {
     }
 
     /// Applies a note of the primary.
-    pub(crate) fn apply_note(&mut self, note: GroupNote<'_>, now: Instant) {
-        let was_in_group = std::mem::replace(&mut self.is_in_group, note == GroupNote::Begin);
+    pub(crate) fn apply_note(&mut self, note: StreamNote<'_>, now: Instant) {
+        if !note.closes_group() {
+            return;
+        }
+        let was_in_group = std::mem::replace(&mut self.is_in_group, note == StreamNote::BeginGroup);
         match note {
-            GroupNote::End(mut records) => {
+            StreamNote::EndGroup(mut records) => {
                 while let Some(record) = Record::take(&mut records) {
                     self.apply(record, now);
                 }
@@ -133,8 +137,8 @@ impl ReplyTable {
                 }
             }
             // The previous group has no end, so its writes have been kept without their replies.
-            GroupNote::Begin | GroupNote::Term if was_in_group => self.clear(),
-            GroupNote::Begin | GroupNote::Term => {}
+            _ if was_in_group => self.clear(),
+            _ => {}
         }
     }
 
@@ -235,13 +239,13 @@ mod tests {
         primary.write_note(|part| note.extend_from_slice(part));
         wire::request::find_request(&note, 0, &mut spans).expect("a request");
         let args = Vec::from_iter(spans.iter().map(|span| &note[span.range()]));
-        replica.apply_note(GroupNote::parse(&args).expect("a note"), NOW);
+        replica.apply_note(StreamNote::parse(&args).expect("a note"), NOW);
         replica
     }
 
     fn loaded() -> ReplyTable {
         let mut table = ReplyTable::default();
-        table.apply_note(GroupNote::End(RECORDS), NOW);
+        table.apply_note(StreamNote::EndGroup(RECORDS), NOW);
         table
     }
 
@@ -260,7 +264,10 @@ mod tests {
     #[test]
     fn a_shared_log_keeps_its_marks() {
         let mut table = ReplyTable::default();
-        table.apply_note(GroupNote::End(b"open 7 3\napplog 7 0 0 3 12\n:4\r\n>0\r\n:5\r\n"), NOW);
+        table.apply_note(
+            StreamNote::EndGroup(b"open 7 3\napplog 7 0 0 3 12\n:4\r\n>0\r\n:5\r\n"),
+            NOW,
+        );
         assert_eq!(table.fetch(7, b"app", 1), Some(&b">0\r\n:5\r\n"[..]));
         assert_eq!(table.fetch(7, b"app", 2), Some(&b":5\r\n"[..]));
     }
@@ -281,12 +288,12 @@ mod tests {
 
     #[test]
     fn writes_without_their_replies_empty_the_table() {
-        let damaged = GroupNote::End(b"log 7 0 2 1 9\n:6");
+        let damaged = StreamNote::EndGroup(b"log 7 0 2 1 9\n:6");
         for (notes, logs) in [
-            (&[GroupNote::Begin, GroupNote::Term][..], 0),
-            (&[GroupNote::Begin, GroupNote::Begin], 0),
+            (&[StreamNote::BeginGroup, StreamNote::Lossless(b"-")][..], 0),
+            (&[StreamNote::BeginGroup, StreamNote::BeginGroup], 0),
             (&[damaged], 0),
-            (&[GroupNote::Begin, GroupNote::End(b""), GroupNote::Term], 1),
+            (&[StreamNote::BeginGroup, StreamNote::EndGroup(b""), StreamNote::Lossless(b"-")], 1),
         ] {
             let mut table = loaded();
             for note in notes {
@@ -301,7 +308,7 @@ mod tests {
         for (is_torn, has_gap, logs) in [(false, false, 1), (true, false, 0), (false, true, 0)] {
             let mut table = loaded();
             if is_torn {
-                table.apply_note(GroupNote::Begin, NOW);
+                table.apply_note(StreamNote::BeginGroup, NOW);
             }
             table.on_loaded(has_gap, NOW);
             assert_eq!(table.size().0, logs);

@@ -16,7 +16,7 @@ pub(crate) use claims::{ClaimStep, SlotClaims};
 pub(crate) use export::{Phase, SlotExport, find_target, is_target_gone};
 pub(crate) use import::{Offer, SlotImport};
 pub(crate) use link::{Destination, ExportLink, LinkFailure};
-pub(crate) use markers::{MARKER_PREFIX, ShardMarkers};
+pub(crate) use markers::ShardMarkers;
 pub(crate) use pause::{SlotPause, Verdict};
 
 use cluster::NodeId;

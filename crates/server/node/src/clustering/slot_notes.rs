@@ -7,16 +7,13 @@
 use super::ClusterState;
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
+use crate::stream_note::StreamNote;
 use authority::commit::migration::{InSyncSet, Outcome, Shard};
 use cluster::message::ToCluster;
 use cluster::notes::{Note, SlotState};
 use machine::{Instant, Level, Out, Span};
 use replication::ReplicaState;
 use session::Sessions;
-use wire::request::encode;
-
-/// The prefix that identifies a note.
-const NOTE_PREFIX: &[u8] = b"slots ";
 
 /// A slot state change. It is kept until its command is answered and the topology reflects it.
 pub(super) struct SlotNote {
@@ -42,9 +39,7 @@ pub(crate) struct ReplicationContext<'n> {
 impl ReplicationContext<'_> {
     fn put(&mut self, text: &str) {
         if !self.replica && self.stream.has_backlog() {
-            let mut bytes = Vec::new();
-            encode::<[u8]>(&[b"PING", &[NOTE_PREFIX, text.as_bytes()].concat()], &mut bytes);
-            self.stream.append_raw(&bytes);
+            self.stream.append_raw(&StreamNote::Slots(text.as_bytes()).command());
         }
     }
 }
@@ -185,13 +180,6 @@ impl ClusterState {
     pub(crate) fn apply_replicated_setslot(&mut self, args: &[&[u8]], out: &mut Out) {
         if let Some(text) = note_of(args) {
             self.apply_note(text, out);
-        }
-    }
-
-    /// Handles a PING in the replication stream, and passes any note in it to the control plane.
-    pub(crate) fn apply_replicated_note(&mut self, args: &[&[u8]], out: &mut Out) {
-        if let Some(text) = args.get(1).and_then(|word| word.strip_prefix(NOTE_PREFIX)) {
-            self.apply_note(String::from_utf8_lossy(text).into_owned(), out);
         }
     }
 

@@ -4,21 +4,17 @@
 
 use super::ClusterState;
 use crate::primary::ReplicaLinks;
+use crate::stream_note::StreamNote;
 use authority::capacity::MemoryUse;
 use cluster::NodeId;
 use cluster::message::{DataPlaneState, ToCluster};
 use machine::Out;
 use replication::ReplicaState;
 use session::Sessions;
-use wire::request::encode;
-
-const PREFIX: &str = "failover ";
 
 /// The command that asks replica `id` to take over.
 pub(crate) fn takeover_request(id: NodeId) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    encode(&["PING", &format!("{PREFIX}{id}")], &mut bytes);
-    bytes
+    StreamNote::Takeover(id.to_string().as_bytes()).command()
 }
 
 impl ClusterState {
@@ -55,11 +51,10 @@ impl ClusterState {
         best.map(|node| node.id)
     }
 
-    /// Starts a manual failover if this PING of the primary asks this replica to take over.
-    pub(crate) fn apply_takeover_request(&self, args: &[&[u8]], out: &mut Out) {
-        let id = args.get(1).and_then(|note| note.strip_prefix(PREFIX.as_bytes()));
+    /// Starts a manual failover if the replica that the primary has asked to take over is this one.
+    pub(crate) fn apply_takeover_request(&self, id: &[u8], out: &mut Out) {
         let me = self.topology.as_ref().map(|topology| topology.me().id);
-        if id.and_then(NodeId::parse).is_some_and(|id| Some(id) == me) {
+        if NodeId::parse(id).is_some_and(|id| Some(id) == me) {
             let words = vec![b"FAILOVER".to_vec()];
             let held = DataPlaneState::default();
             self.send_to_control_plane(ToCluster::Command { number: 0, words, held }, out);

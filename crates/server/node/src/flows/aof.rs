@@ -6,6 +6,7 @@ use crate::persistence::aof::{RewriteStatus, ServerActivity};
 use crate::persistence::{AofAction, LoadSource, RejectedCommand};
 use crate::recovery::DataFile;
 use crate::replica::translate;
+use crate::stream_note::StreamNote;
 use machine::{Action, FileError, FileOutput, Level, Now, Out, Span, Ticket};
 use std::sync::Arc;
 use store::effects::EffectsSummary;
@@ -93,8 +94,9 @@ impl Node {
             return commands.iter().try_for_each(|args| self.replay(args, &[], now, out));
         }
         if spec.is_some_and(|spec| spec.id == CommandId::Ping)
-            && self.apply_group_note(args, now.mono)
+            && let Some(note) = StreamNote::parse(args)
         {
+            self.apply_stored_note(note, now, out);
             return Ok(());
         }
         let name = name.escape_ascii();

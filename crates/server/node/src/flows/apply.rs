@@ -1,9 +1,9 @@
 //! Applies a command of the replication stream or of the AOF.
 
 use super::delete_slots::is_flushslot;
-use crate::lossless_mode::LosslessMode;
 use crate::node::Node;
 use crate::replica::{changes_no_keys, translate};
+use crate::stream_note::StreamNote;
 use authority::discard::Proof;
 use machine::{Action, Crash, Level, Now, Out};
 use session::Topic;
@@ -58,16 +58,13 @@ impl Node {
         let Some(spec) = spec else {
             return self.cannot_apply(args, out);
         };
-        if spec.id == CommandId::Ping && self.apply_group_note(args, now.mono) {
-            return;
-        }
-        // Not in `apply_spec`: a request that is replayed from the AOF is out of date.
-        if let (CommandId::Ping, Some(clustering)) = (spec.id, &self.clustering) {
-            clustering.apply_takeover_request(args, out);
-        }
-        if spec.id == CommandId::Ping {
-            self.apply_lossless_note(args, now, out);
-            self.reply_table.messages_mut().apply_note(args);
+        if spec.id == CommandId::Ping
+            && let Some(note) = StreamNote::parse(args)
+        {
+            self.apply_live_note(note, now, out);
+            if note.is_group_boundary() {
+                return;
+            }
         }
         let began = out.ticks();
         let flushes = spec.id == CommandId::Cluster && is_flushslot(args);
@@ -108,15 +105,6 @@ impl Node {
     ) -> Result<(), ApplyError> {
         let db = self.stream.applied_db();
         match spec.id {
-            CommandId::Ping => {
-                self.stream.note_rename(args);
-                LosslessMode::apply_term(args, &mut self.stream);
-                self.apply_markers(args, now, out);
-                self.apply_script_note(args);
-                if let Some(clustering) = &mut self.clustering {
-                    clustering.apply_replicated_note(args, out);
-                }
-            }
             CommandId::Cluster if is_flushslot(args) => return self.apply_slot_deletion(args),
             CommandId::Trimslots => return self.apply_slot_deletion(args),
             CommandId::Cluster => {

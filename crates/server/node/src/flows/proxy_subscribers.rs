@@ -4,6 +4,7 @@
 use crate::message_history::Demand;
 use crate::node::Node;
 use crate::request::{RequestContext, retire};
+use crate::stream_note::StreamNote;
 use machine::{Instant, Out};
 use session::{Session, Topic};
 use wire::reply::Reply;
@@ -58,7 +59,7 @@ impl Node {
         let state = (demand, self.replica_links.replicas().joins());
         let history = self.reply_table.messages_mut();
         if let Some(note) = history.lead(state, || self.random.number(), now) {
-            self.stream.queue_message(&[b"PING", &note]);
+            self.stream.queue_message(&[b"PING", &StreamNote::Messages(&note).argument()]);
             self.stream.begin_group();
             self.held.record_history_note();
             self.commit_messages();

@@ -2,7 +2,7 @@
 //! connections. See docs/internals/exactly-once.md.
 
 use crate::node::Node;
-use crate::reply_table::{GroupNote, Record};
+use crate::reply_table::Record;
 use crate::request::retire;
 use machine::{CloseReason, Instant, Now, Out};
 use session::Session;
@@ -31,13 +31,6 @@ impl Node {
             self.stream.begin_group();
         }
         self.end_write_group();
-    }
-
-    /// Applies a PING of the primary or the AOF. Returns whether it concerns only the reply table.
-    pub(super) fn apply_group_note(&mut self, ping: &[&[u8]], now: Instant) -> bool {
-        let Some(note) = GroupNote::parse(ping) else { return false };
-        self.reply_table.apply_note(note, now);
-        note != GroupNote::Term
     }
 
     /// This server has become the primary. The logs of its earlier term count as closed, so their

@@ -3,15 +3,13 @@
 
 use crate::node::Node;
 use crate::scripting::{ScriptNote, ScriptSha};
+use crate::stream_note::StreamNote;
 use authority::access::Operation;
 use session::Session;
 use store::keyspace::SCRIPT_FIELD;
-use wire::request::encode;
 
 fn ping(note: &ScriptNote) -> Vec<u8> {
-    let mut command = Vec::new();
-    encode(&["PING", &note.to_text()], &mut command);
-    command
+    StreamNote::Script(note.to_text().as_bytes()).command()
 }
 
 /// The primary.
@@ -63,7 +61,7 @@ impl Node {
     pub(super) fn script_commands(&self) -> String {
         let mut commands = Vec::new();
         for (_, note) in self.script_fields() {
-            encode(&["PING", &note], &mut commands);
+            commands.extend(StreamNote::Script(note.as_bytes()).command());
         }
         String::from_utf8_lossy(&commands).into_owned()
     }
@@ -99,14 +97,6 @@ impl Node {
 
 /// The replica.
 impl Node {
-    /// Applies a PING of the primary or the AOF, if it is a note about a script.
-    pub(super) fn apply_script_note(&mut self, args: &[&[u8]]) {
-        if let Some(note) = args.get(1).and_then(|text| ScriptNote::parse(text)) {
-            self.cache_loaded_scripts();
-            self.scripting.apply(note);
-        }
-    }
-
     /// Caches the scripts of the snapshot that has been loaded.
     pub(super) fn cache_loaded_scripts(&mut self) {
         let texts = std::mem::take(&mut self.data.keyspace.loaded_scripts);

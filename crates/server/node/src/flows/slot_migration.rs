@@ -5,7 +5,8 @@ mod source;
 mod target;
 
 use crate::node::Node;
-use crate::slot_jobs::{JobEnd, MARKER_PREFIX, Phase};
+use crate::slot_jobs::{JobEnd, Phase};
+use crate::stream_note::StreamNote;
 use authority::access::Operation::WriteMarker;
 use authority::discard::Proof;
 use authority::mode::Requirement;
@@ -132,9 +133,7 @@ impl Node {
 impl Node {
     fn write_marker(&mut self, marker: &Marker, now: Now, out: &mut Out) {
         let text = marker.to_string();
-        let mut command = Vec::new();
-        encode::<[u8]>(&[b"PING", &[MARKER_PREFIX, text.as_bytes()].concat()], &mut command);
-        self.stream.append_raw(&command);
+        self.stream.append_raw(&StreamNote::Migration(text.as_bytes()).command());
         self.data.changes += 1;
         self.slot_markers.apply(&text, &mut self.data.keyspace);
         self.sync_markers(now, out);
@@ -144,14 +143,6 @@ impl Node {
     pub(super) fn end_all_markers(&mut self, now: Now, out: &mut Out) {
         if !self.slot_markers.is_empty() {
             self.write_marker(&Marker::End(SlotSet::of(|_| true)), now, out);
-        }
-    }
-
-    /// Applies the markers in a PING of the primary or the AOF, if it has any.
-    pub(super) fn apply_markers(&mut self, ping: &[&[u8]], now: Now, out: &mut Out) {
-        let text = ping.get(1).and_then(|word| word.strip_prefix(MARKER_PREFIX));
-        if let Some(text) = text {
-            self.apply_marker_text(&String::from_utf8_lossy(text), now, out);
         }
     }
 
@@ -173,11 +164,11 @@ impl Node {
 
     /// The commands that restore the markers, for an AOF base without an RDB preamble.
     pub(super) fn marker_commands(&self) -> String {
-        let (markers, mut command) = (self.data.keyspace.migration.markers.as_bytes(), Vec::new());
-        if !markers.is_empty() {
-            encode::<[u8]>(&[b"PING", &[MARKER_PREFIX, markers].concat()], &mut command);
+        let markers = self.data.keyspace.migration.markers.as_bytes();
+        if markers.is_empty() {
+            return String::new();
         }
-        String::from_utf8_lossy(&command).into_owned()
+        String::from_utf8_lossy(&StreamNote::Migration(markers).command()).into_owned()
     }
 
     /// Follows a change of the markers. Runs after every event except client input, so the control

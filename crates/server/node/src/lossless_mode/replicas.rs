@@ -3,6 +3,7 @@
 use super::LosslessMode;
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
+use crate::stream_note::StreamNote;
 use authority::capacity::MemoryUse;
 use cluster::{NodeId, Topology};
 use lossless::{
@@ -11,10 +12,6 @@ use lossless::{
 use machine::{ConnId, Instant, Span};
 use replication::{ReplicaState, Replicas};
 use session::Sessions;
-use wire::request::encode;
-
-/// Begins the argument of a PING that carries the record, or `-` if the primary has left its shard.
-const NOTE_PREFIX: &str = "lossless ";
 
 /// The replicas that have a copy ID.
 #[derive(Default)]
@@ -163,19 +160,14 @@ impl LosslessMode {
         if self.is_serving()
             && let Some(request) = self.protocol.next_replacement_request(now)
         {
-            let mut note = Vec::new();
-            encode(&["PING", &request.to_string()], &mut note);
-            stream.append_raw(&note);
+            stream.append_raw(&StreamNote::ReplacePrimary(request).command());
         }
     }
 
-    /// Takes such a request from a replicated PING, if that is one.
-    pub(crate) fn apply_replacement_request(&mut self, ping: &[&[u8]], now: Instant) {
-        let text = ping.get(1).and_then(|word| str::from_utf8(word).ok());
-        if let Some(request) = text.and_then(ReplacementRequest::parse) {
-            self.protocol.on_replacement_request(request, now);
-            self.wake();
-        }
+    /// Takes such a request of the primary.
+    pub(crate) fn apply_replacement_request(&mut self, request: ReplacementRequest, now: Instant) {
+        self.protocol.on_replacement_request(request, now);
+        self.wake();
     }
 
     /// Whether the last note was sent at least `span` ago.
@@ -195,26 +187,12 @@ impl LosslessMode {
 
     /// Encodes the PING that carries a record or a term.
     pub(crate) fn note(text: &impl std::fmt::Display) -> Vec<u8> {
-        let mut note = Vec::new();
-        encode(&["PING", &format!("{NOTE_PREFIX}{text}")], &mut note);
-        note
+        StreamNote::Lossless(text.to_string().as_bytes()).command()
     }
 
-    /// Whether a PING carries a record or a term.
-    pub(crate) fn is_note(ping: &[&[u8]]) -> bool {
-        ping.get(1).is_some_and(|word| word.starts_with(NOTE_PREFIX.as_bytes()))
-    }
-
-    /// Takes the term from a PING of the primary or the AOF, if that is a note.
-    pub(crate) fn apply_term(ping: &[&[u8]], stream: &mut ReplicationStream) {
-        if let Some(text) = ping.get(1).and_then(|word| word.strip_prefix(NOTE_PREFIX.as_bytes())) {
-            stream.set_term(DataTerm::parse(text));
-        }
-    }
-
-    /// Reads a replicated PING. Returns the record in it, or `Some(None)` if the primary has none.
-    pub(crate) fn parse_note(ping: &[&[u8]]) -> Option<Option<Record>> {
-        match str::from_utf8(ping.get(1)?.strip_prefix(NOTE_PREFIX.as_bytes())?).ok()? {
+    /// Reads such a note. Returns the record in it, or `Some(None)` if the primary has none.
+    pub(crate) fn parse_note(text: &[u8]) -> Option<Option<Record>> {
+        match str::from_utf8(text).ok()? {
             "-" => Some(None),
             text => Record::parse(text).map(Some),
         }

@@ -4,7 +4,8 @@
 //! resumes at its start, and so does the stream forwarded to sub-replicas.
 
 use crate::replication_stream::ReplicationStream;
-use crate::reply_table::{BEGIN_GROUP, GroupInput, GroupNote, scan_group};
+use crate::reply_table::{GroupInput, scan_group};
+use crate::stream_note::{BEGIN_GROUP, StreamNote};
 use std::sync::Arc;
 use wire::ProtocolError;
 use wire::command::{self, CommandId};
@@ -197,11 +198,12 @@ impl StreamDecoder {
         if id == Some(CommandId::Ping)
             && self.awaits_groups
             && self.transaction.is_none()
-            && let Some(note) = GroupNote::parse(args)
+            && let Some(note) = StreamNote::parse(args)
+            && note.closes_group()
         {
             let commands = self.group.take().unwrap_or_default();
             apply_all(&commands, CommandEnd { more: true, ..command_end }, to);
-            if note == GroupNote::Begin && input != GroupInput::Complete {
+            if note == StreamNote::BeginGroup && input != GroupInput::Complete {
                 self.group = Some(Vec::new());
             }
         }

@@ -1,7 +1,7 @@
 //! Groups of writes whose replies are logged for a proxy.
 
 use super::ReplicationStream;
-use crate::reply_table::BEGIN_GROUP;
+use crate::stream_note::BEGIN_GROUP;
 
 /// Writes that a replica applies together with the note that has their replies.
 #[derive(Default)]

@@ -1,12 +1,10 @@
 //! Appends the effects of a primary's commands and transactions.
 
 use super::{EXEC, MULTI, ReplicationStream};
+use crate::stream_note::StreamNote;
 use store::effects::EffectsSummary;
 use wire::command::{self, CommandId};
 use wire::request::encode;
-
-/// Begins the argument of a PING that names the next command: `renamed USUAL NEW`.
-const RENAMED: &[u8] = b"renamed ";
 
 #[derive(Default)]
 pub(super) struct Transaction {
@@ -76,8 +74,8 @@ impl ReplicationStream {
     /// same settings needs, after a note that lets Holdfast apply it without those settings.
     #[cold]
     pub(crate) fn write_renamed(&mut self, change: &Change<'_>, name: &[u8]) {
-        let mut effects = change.effects.to_vec();
-        encode::<[u8]>(&[b"PING", &[RENAMED, change.args[0], b" ", name].concat()], &mut effects);
+        let names = [change.args[0], b" ", name].concat();
+        let effects = [change.effects, &StreamNote::Renamed(&names).command()].concat();
         let args = [&[name], &change.args[1..]].concat();
         let taken = EffectsSummary {
             commands: change.taken.commands + 1,
@@ -87,12 +85,11 @@ impl ReplicationStream {
         self.write(&Change { db: change.db, taken, effects: &effects, args: &args, raw: &[] });
     }
 
-    /// Reads a PING of the primary or the AOF, which may be such a note.
-    pub(crate) fn note_rename(&mut self, ping: &[&[u8]]) {
-        let note = ping.get(1).and_then(|word| word.strip_prefix(RENAMED));
-        self.apply_state.rename = note.and_then(|note| {
-            let (usual, new) = note.split_at(note.iter().position(|byte| *byte == b' ')?);
-            Some((new[1..].to_vec(), command::lookup(usual)?.id))
+    /// Reads such a note of the primary or the AOF.
+    pub(crate) fn note_rename(&mut self, names: &[u8]) {
+        let space = names.iter().position(|byte| *byte == b' ');
+        self.apply_state.rename = space.and_then(|space| {
+            Some((names[space + 1..].to_vec(), command::lookup(&names[..space])?.id))
         });
     }
 

@@ -1,50 +1,22 @@
 //! The PINGs in the replication stream that enclose a group of writes and carry their replies.
 //! docs/internals/formats.md has their format.
 
-use crate::lossless_mode::LosslessMode;
+use crate::stream_note::END_GROUP_PREFIX;
 use session::ReplyRun;
 use wire::number::{parse_u64, write_u64};
 use wire::reply_scanner::ReplyScanner;
 
-/// Precedes the writes of a group.
-pub(crate) const BEGIN_GROUP: &[u8] = b"*2\r\n$4\r\nPING\r\n$5\r\ngroup\r\n";
 /// The start of a PING with an argument.
 const PING: &[u8] = b"*2\r\n$4\r\nPING\r\n$";
-/// Begins the argument of the PING that ends a group.
-const END_PREFIX: &[u8] = b"replies\n";
 /// The most input that is left unread until the rest of its group has arrived.
 const MAX_AWAITED_LEN: usize = 4 << 20;
-
-/// What a PING of the primary means for a group.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum GroupNote<'n> {
-    Begin,
-    /// With the [`Record`]s of the group.
-    End(&'n [u8]),
-    /// A record of lossless mode, which no primary writes inside one of its own groups.
-    Term,
-}
-
-impl<'n> GroupNote<'n> {
-    /// Reads the words of a PING.
-    #[inline]
-    pub(crate) fn parse(ping: &[&'n [u8]]) -> Option<Self> {
-        match *ping {
-            [_, b"group"] => Some(GroupNote::Begin),
-            [_, text] if let Some(records) = text.strip_prefix(END_PREFIX) => {
-                Some(GroupNote::End(records))
-            }
-            _ => LosslessMode::is_note(ping).then_some(GroupNote::Term),
-        }
-    }
-}
 
 /// Passes the PING that ends a group to `write`, in parts.
 pub(super) fn write_end(records: &[u8], mut write: impl FnMut(&[u8])) {
     let mut header = Vec::with_capacity(48);
     header.extend_from_slice(PING);
-    write_u64((END_PREFIX.len() + records.len()) as u64, &mut header);
-    for part in [&header, &b"\r\n"[..], END_PREFIX, records, b"\r\n"] {
+    write_u64((END_GROUP_PREFIX.len() + records.len()) as u64, &mut header);
+    for part in [&header, &b"\r\n"[..], END_GROUP_PREFIX, records, b"\r\n"] {
         write(part);
     }
 }
@@ -73,7 +45,7 @@ pub(crate) fn scan_group(input: &[u8], mut scanned: usize) -> GroupInput {
             _ => return GroupInput::Irregular,
         }
         match rest.strip_prefix(PING).and_then(split_line) {
-            Some((_, text)) if text.starts_with(END_PREFIX) => return GroupInput::Complete,
+            Some((_, text)) if text.starts_with(END_GROUP_PREFIX) => return GroupInput::Complete,
             Some(_) => has_other_ping = true,
             None => {}
         }

@@ -3,9 +3,8 @@
 //! In the stream it is the argument of a PING, which Redis ignores.
 
 use super::ScriptSha;
+use crate::stream_note::SCRIPT_PREFIX;
 use wire::words;
-
-const PREFIX: &[u8] = b"holdfast:script ";
 
 /// A change of the script cache.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -21,7 +20,7 @@ pub(crate) enum ScriptNote {
 impl ScriptNote {
     /// Parses the text form.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
-        let mut words = words::split(text.strip_prefix(PREFIX)?).ok()?.into_iter();
+        let mut words = words::split(text.strip_prefix(SCRIPT_PREFIX)?).ok()?.into_iter();
         Some(match (&words.next()?[..], words.next()) {
             (b"load", Some(text)) => ScriptNote::Add { text, is_pinned: true },
             (b"eval", Some(text)) => ScriptNote::Add { text, is_pinned: false },
@@ -39,7 +38,7 @@ impl ScriptNote {
             ScriptNote::Evict(name) => (b"evict ", Some(&name[..])),
             ScriptNote::Flush => (b"flush", None),
         };
-        let mut text = [PREFIX, action].concat();
+        let mut text = [SCRIPT_PREFIX, action].concat();
         if let Some(argument) = argument {
             words::quote(argument, &mut text);
         }

@@ -8,9 +8,6 @@ use cluster::message::{MigrationReport, ToCluster};
 use store::keyspace::Keyspace;
 use wire::bus::SlotSet;
 
-/// Begins the argument of a PING that carries markers. Redis and Valkey ignore it.
-pub(crate) const MARKER_PREFIX: &[u8] = b"migration ";
-
 /// The markers of this node's data.
 #[derive(Default)]
 pub(crate) struct ShardMarkers {

@@ -54,10 +54,9 @@ impl Node {
         }
     }
 
-    /// Handles a replicated PING, which may announce the record or a sick primary.
-    pub(crate) fn apply_lossless_note(&mut self, ping: &[&[u8]], now: Now, out: &mut Out) {
-        self.lossless.apply_replacement_request(ping, now.mono);
-        let note = LosslessMode::parse_note(ping).filter(|_| !self.role.is_copying());
+    /// Handles the record that the primary has announced.
+    pub(crate) fn apply_record_note(&mut self, text: &[u8], now: Now, out: &mut Out) {
+        let note = LosslessMode::parse_note(text).filter(|_| !self.role.is_copying());
         let Some(record) = note else { return };
         match record {
             Some(record) => self.take_record(record, out),
