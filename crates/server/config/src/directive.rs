@@ -2,6 +2,7 @@
 
 use super::Config;
 use super::kind::Kind;
+use super::scope::Local;
 
 /// The maximum of Redis's `int`.
 pub(crate) const INT: i64 = i32::MAX as i64;
@@ -58,6 +59,8 @@ pub struct Directive {
     pub support: Support,
     /// CONFIG GET shows it only by its full name.
     pub hidden: bool,
+    /// Why each server of a deployment has its own value. `None`: the servers share one.
+    pub(crate) local: Option<Local>,
 }
 
 impl Directive {
@@ -68,53 +71,64 @@ impl Directive {
             _ => None,
         }
     }
+}
 
+/// A row of the table that has yet to state its scope, which each of the last four methods does.
+pub(crate) struct Row(Directive);
+
+impl Row {
     /// Adds an alias.
     pub(crate) const fn or(self, alias: &'static str) -> Self {
-        Directive { alias: Some(alias), ..self }
-    }
-
-    /// Makes it [`Access::Fixed`].
-    pub(crate) const fn fixed(self) -> Self {
-        Directive { access: Access::Fixed, ..self }
-    }
-
-    /// Makes it [`Access::Protected`].
-    pub(crate) const fn protected(self) -> Self {
-        Directive { access: Access::Protected, ..self }
+        Row(Directive { alias: Some(alias), ..self.0 })
     }
 
     /// Shown only by its full name.
     pub(crate) const fn hidden(self) -> Self {
-        Directive { hidden: true, ..self }
+        Row(Directive { hidden: true, ..self.0 })
+    }
+
+    /// A deployment sets it for all its servers.
+    pub(crate) const fn shared(self) -> Directive {
+        self.0
+    }
+
+    /// Each server has its own value, for this reason.
+    pub(crate) const fn local(self, why: Local) -> Directive {
+        Directive { local: Some(why), ..self.0 }
+    }
+
+    /// Makes it [`Access::Fixed`], and so local.
+    pub(crate) const fn fixed(self) -> Directive {
+        Directive { access: Access::Fixed, ..self.local(Local::Startup) }
+    }
+
+    /// Makes it [`Access::Protected`], and so local.
+    pub(crate) const fn protected(self) -> Directive {
+        Directive { access: Access::Protected, ..self.local(Local::Address) }
     }
 }
 
 type Name = &'static str;
 
-pub(crate) const fn supported(
-    name: Name,
-    kind: Kind,
-    default: Name,
-    slot: FieldAccess,
-) -> Directive {
+pub(crate) const fn supported(name: Name, kind: Kind, default: Name, slot: FieldAccess) -> Row {
     row(name, kind, default, Support::Supported(slot))
 }
 
-pub(crate) const fn ignored(name: Name, kind: Kind, default: Name) -> Directive {
+pub(crate) const fn ignored(name: Name, kind: Kind, default: Name) -> Row {
     row(name, kind, default, Support::Ignored)
 }
 
-pub(crate) const fn not_applicable(name: Name, kind: Kind, default: Name, why: Name) -> Directive {
+pub(crate) const fn not_applicable(name: Name, kind: Kind, default: Name, why: Name) -> Row {
     row(name, kind, default, Support::NotApplicable(why))
 }
 
-pub(crate) const fn rejected(name: Name, kind: Kind, default: Name, why: Name) -> Directive {
+pub(crate) const fn rejected(name: Name, kind: Kind, default: Name, why: Name) -> Row {
     row(name, kind, default, Support::Rejected(why))
 }
 
-const fn row(name: Name, kind: Kind, default: Name, support: Support) -> Directive {
-    Directive { name, alias: None, kind, default, access: Access::Mutable, support, hidden: false }
+const fn row(name: Name, kind: Kind, default: Name, support: Support) -> Row {
+    let access = Access::Mutable;
+    Row(Directive { name, alias: None, kind, default, access, support, hidden: false, local: None })
 }
 
 /// The accessors of a field of [`Config`]. A second field receives a copy of the value.

@@ -3,77 +3,87 @@
 use crate::directive::{Directive, INT, ignored, supported};
 use crate::field::{LINE_FORMATS, TIMESTAMP_FORMATS};
 use crate::kind::Kind;
+use crate::scope::Local;
 use crate::validators;
 
 /// The process.
 pub(super) const ROWS: &[Directive] = &[
     ignored("always-show-logo", Kind::Bool, "no").fixed(),
     supported("aof_rewrite_cpulist", Kind::Text, "", slot!(process.system.cpus.aof_rewrite))
-        .fixed()
-        .or("aof-rewrite-cpulist"),
+        .or("aof-rewrite-cpulist")
+        .fixed(),
     supported("bgsave_cpulist", Kind::Text, "", slot!(process.system.cpus.bgsave))
-        .fixed()
-        .or("bgsave-cpulist"),
+        .or("bgsave-cpulist")
+        .fixed(),
     supported("bio_cpulist", Kind::Text, "", slot!(process.system.cpus.bio))
-        .fixed()
-        .or("bio-cpulist"),
-    supported("crash-log-enabled", Kind::Bool, "yes", slot!(process.crash_log)),
-    ignored("crash-memcheck-enabled", Kind::Bool, "yes"),
+        .or("bio-cpulist")
+        .fixed(),
+    supported("crash-log-enabled", Kind::Bool, "yes", slot!(process.crash_log)).shared(),
+    ignored("crash-memcheck-enabled", Kind::Bool, "yes").shared(),
     supported("daemonize", Kind::Bool, "no", slot!(process.daemonize)).fixed(),
     supported("dir", Kind::Bytes, ".", slot!(process.dir)).protected(),
     ignored("disable-thp", Kind::Bool, "yes").fixed(),
-    ignored("ignore-warnings", Kind::Text, ""),
-    ignored("locale-collate", Kind::Text, ""),
-    supported("log-format", Kind::Enum(&LINE_FORMATS), "legacy", slot!(process.log_format.line)),
+    ignored("ignore-warnings", Kind::Text, "").shared(),
+    ignored("locale-collate", Kind::Text, "").shared(),
+    supported("log-format", Kind::Enum(&LINE_FORMATS), "legacy", slot!(process.log_format.line))
+        .shared(),
     supported(
         "log-timestamp-format",
         Kind::Enum(&TIMESTAMP_FORMATS),
         "legacy",
         slot!(process.log_format.timestamp),
-    ),
+    )
+    .shared(),
     supported("logfile", Kind::Bytes, "", slot!(process.logfile)).fixed(),
     supported(
         "loglevel",
         Kind::Enum(&["debug", "verbose", "notice", "warning", "nothing"]),
         "notice",
         slot!(process.loglevel),
-    ),
+    )
+    .shared(),
     supported(
         "oom-score-adj",
         Kind::Enum(&["no", "yes", "relative", "absolute"]),
         "no",
         slot!(process.system.oom.mode),
-    ),
+    )
+    .local(Local::Host),
     supported(
         "oom-score-adj-values",
         Kind::Special(validators::oom_scores),
         "0 200 800",
         slot!(process.system.oom.values),
-    ),
+    )
+    .local(Local::Host),
     supported("pidfile", Kind::Bytes, "", slot!(process.pidfile)).fixed(),
     supported(
         "proc-title-template",
         Kind::Special(validators::title),
         "{title} {listen-addr} {server-mode}",
         slot!(process.system.title),
-    ),
+    )
+    .shared(),
     supported("server_cpulist", Kind::Text, "", slot!(process.system.cpus.server))
-        .fixed()
-        .or("server-cpulist"),
+        .or("server-cpulist")
+        .fixed(),
     supported("set-proc-title", Kind::Bool, "yes", slot!(process.system.set_title)).fixed(),
     supported(
         "shutdown-on-sigint",
         Kind::Special(validators::on_signal),
         "default",
         slot!(process.on_sigint),
-    ),
+    )
+    .shared(),
     supported(
         "shutdown-on-sigterm",
         Kind::Special(validators::on_signal),
         "default",
         slot!(process.on_sigterm),
-    ),
-    supported("shutdown-timeout", Kind::Int(0, INT), "10", slot!(process.shutdown_timeout)),
+    )
+    .shared(),
+    supported("shutdown-timeout", Kind::Int(0, INT), "10", slot!(process.shutdown_timeout))
+        .shared(),
     supported(
         "supervised",
         Kind::Enum(&["no", "upstart", "systemd", "auto"]),
@@ -92,5 +102,5 @@ pub(super) const ROWS: &[Directive] = &[
     )
     .fixed(),
     supported("syslog-ident", Kind::Text, "redis", slot!(process.system.syslog_ident)).fixed(),
-    ignored("watchdog-period", Kind::Int(0, INT), "0").hidden(),
+    ignored("watchdog-period", Kind::Int(0, INT), "0").hidden().shared(),
 ];

@@ -2,6 +2,7 @@
 
 use crate::directive::{Directive, FieldAccess, supported};
 use crate::kind::Kind;
+use crate::scope::Local;
 
 /// Passwords and access control.
 pub(super) const ROWS: &[Directive] = &[
@@ -19,9 +20,11 @@ pub(super) const ROWS: &[Directive] = &[
             },
             set: |config, value| config.admission.acl.grants_channels = value == b"allchannels",
         },
-    ),
+    )
+    .shared(),
     supported("aclfile", Kind::Text, "", slot!(admission.acl.file)).fixed(),
-    supported("acllog-max-len", Kind::Int(0, i64::MAX), "128", slot!(admission.acl.log_max_len)),
+    supported("acllog-max-len", Kind::Int(0, i64::MAX), "128", slot!(admission.acl.log_max_len))
+        .shared(),
     supported(
         "requirepass",
         Kind::Bytes,
@@ -30,5 +33,6 @@ pub(super) const ROWS: &[Directive] = &[
             get: |config| config.admission.acl.requirepass().into(),
             set: |config, value| config.admission.acl.set_requirepass(value),
         },
-    ),
+    )
+    .local(Local::Credentials),
 ];
