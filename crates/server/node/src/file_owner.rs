@@ -1,6 +1,18 @@
-//! Which part of the node receives the completion of a file operation.
+//! The IDs of open files, and which part of the node receives the completion of a file operation.
 
-use machine::{FileOp, Out, Ticket};
+use machine::{FileId, FileOp, Out, Ticket};
+
+/// Allocates file IDs.
+#[derive(Default)]
+pub(crate) struct FileIds(u32);
+
+impl FileIds {
+    /// Returns an unused ID.
+    pub(crate) fn next(&mut self) -> FileId {
+        self.0 = self.0.wrapping_add(1);
+        FileId(self.0)
+    }
+}
 
 /// The part that has submitted a file operation. It travels in the operation's ticket.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -33,7 +33,7 @@ mod options;
 pub(crate) use job::MigrateJob;
 pub(crate) use options::{MigrateOptions, is_secret};
 
-use crate::blocked::DelayedRequest;
+use crate::delayed_request::DelayedRequest;
 use connection::IdleConnection;
 use machine::{ConnId, Instant, Out, Span, Token};
 use std::sync::Arc;

@@ -9,7 +9,6 @@ mod load_error;
 mod loading;
 mod rdb_parser;
 mod recent_stream;
-mod repl_info;
 mod set_aside;
 
 pub(crate) use aof::{AofAction, DirCheckResult};
@@ -17,9 +16,9 @@ use empty_dump::EmptyDumps;
 pub(crate) use load_error::{LoadFailure, RejectedCommand};
 pub(crate) use loading::{LoadSource, LoadStep, Loading, Sizes, TruncatedFile};
 pub(crate) use recent_stream::RecentStream;
-pub(crate) use repl_info::SavedReplInfo;
 pub(crate) use set_aside::SetAside;
 
+use crate::file_owner::FileIds;
 use crate::recovery::DataFile;
 use crate::statistics::Field;
 use config::Config;
@@ -29,18 +28,6 @@ use store::rdb::{LoadOptions, Settings};
 
 /// After a failed save, save points are ignored for this many seconds.
 const RETRY_SECS: u64 = 5;
-
-/// Allocates file IDs.
-#[derive(Default)]
-pub(crate) struct FileIds(u32);
-
-impl FileIds {
-    /// Returns an unused ID.
-    pub(crate) fn next(&mut self) -> FileId {
-        self.0 = self.0.wrapping_add(1);
-        FileId(self.0)
-    }
-}
 
 /// The node's persistence state: the AOF, the load in progress and RDB save status.
 pub(crate) struct Persistence {

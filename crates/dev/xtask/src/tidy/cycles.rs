@@ -1,34 +1,76 @@
-//! Rejects cycles among the files of the proxy's relay.
+//! Rejects cycles among the files of the proxy's relay, and among the components of `node`.
 //!
 //! A file depends on the files that its paths name. A method call needs no import, so a file with
 //! methods of `Relay` also depends on the files that define the methods that it calls.
 
 use super::Finding;
 use super::source::{Source, closing};
+use std::collections::BTreeMap;
 
 const CRATE_SRC: &str = "crates/server/proxy/src";
 const MODULE: &str = "crates/server/proxy/src/relay";
 
-/// Reports one cycle, if there are any.
+const NODE_SRC: &str = "crates/server/node/src/";
+/// The modules of `node` that are above its components. They all extend `Node`.
+const NODE_UPPER_LAYERS: [&str; 5] = ["lib", "node", "flows", "request", "command"];
+
+/// Reports one cycle in each of the two, if there are any.
 pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {
+    check_relay(sources, findings);
+    check_components(sources, findings);
+}
+
+fn check_relay(sources: &[Source], findings: &mut Vec<Finding>) {
     let files: Vec<&Source> = sources.iter().filter(|file| file.path.starts_with(MODULE)).collect();
     let edges: Vec<Vec<usize>> = files.iter().map(|file| dependencies(file, &files)).collect();
-    // Remove files that depend on no remaining one. Each file that is left then leads to a cycle.
-    let mut left: Vec<usize> = (0..files.len()).collect();
+    if let Some(cycle) = find_cycle(&edges) {
+        let names = Vec::from_iter(cycle.iter().map(|at| &files[*at].path[CRATE_SRC.len() + 1..]));
+        let message = format!("these files use each other: {}", names.join(" -> "));
+        findings.push(Finding::new(files[cycle[0]], "parts", 0, message));
+    }
+}
+
+fn check_components(sources: &[Source], findings: &mut Vec<Finding>) {
+    let mut components: BTreeMap<&str, Vec<&Source>> = BTreeMap::new();
+    for source in sources {
+        if let Some(path) = source.path.strip_prefix(NODE_SRC)
+            && let Some(name) = path.split(['/', '.']).next()
+            && !NODE_UPPER_LAYERS.contains(&name)
+        {
+            components.entry(name).or_default().push(source);
+        }
+    }
+    let names = Vec::from_iter(components.keys().copied());
+    let used_by = |(own, files): (&&str, &Vec<&Source>)| {
+        let index = |path: String| {
+            let name = path.strip_prefix("crate::")?.split("::").next()?;
+            names.iter().position(|other| *other == name && other != own)
+        };
+        files.iter().flat_map(|file| paths(file)).filter_map(index).collect()
+    };
+    if let Some(cycle) = find_cycle(&Vec::from_iter(components.iter().map(used_by))) {
+        let cycle = Vec::from_iter(cycle.iter().map(|at| names[*at]));
+        let message = format!("these components use each other: {}", cycle.join(" -> "));
+        findings.push(Finding::new(components[cycle[0]][0], "parts", 0, message));
+    }
+}
+
+/// Returns the indexes along one cycle, with the first repeated at the end.
+fn find_cycle(edges: &[Vec<usize>]) -> Option<Vec<usize>> {
+    // Remove those that depend on no remaining one. Each one that is left then leads to a cycle.
+    let mut left: Vec<usize> = (0..edges.len()).collect();
     let next =
         |from: usize, left: &[usize]| edges[from].iter().copied().find(|to| left.contains(to));
-    while let Some(leaf) = left.iter().position(|file| next(*file, &left).is_none()) {
+    while let Some(leaf) = left.iter().position(|at| next(*at, &left).is_none()) {
         left.remove(leaf);
     }
-    let mut path: Vec<usize> = left.first().copied().into_iter().collect();
-    while let Some(file) = path.last().and_then(|last| next(*last, &left)) {
-        let start = path.iter().position(|earlier| *earlier == file);
-        path.push(file);
+    let mut path = vec![*left.first()?];
+    loop {
+        let following = next(*path.last()?, &left)?;
+        let start = path.iter().position(|earlier| *earlier == following);
+        path.push(following);
         if let Some(start) = start {
-            let name = |file: &usize| &files[*file].path[CRATE_SRC.len() + 1..];
-            let names: Vec<&str> = path[start..].iter().map(name).collect();
-            let message = format!("these files use each other: {}", names.join(" -> "));
-            return findings.push(Finding::new(files[file], "parts", 0, message));
+            return Some(path.split_off(start));
         }
     }
 }
@@ -115,6 +157,23 @@ mod tests {
         assert_eq!(cycle(&[a, b, ("b/d.rs", "// crate::relay::a::A")]), None);
         let found = cycle(&[a, b, ("b/d.rs", "fn f(_: crate::relay::a::A) {}")]);
         assert!(found.is_some_and(|text| text.ends_with("a.rs -> b.rs -> b/d.rs -> a.rs")));
+    }
+
+    #[test]
+    fn the_components_of_a_node_may_not_form_a_cycle() {
+        let messages = |second: &str| {
+            let files = [("a.rs", "use crate::b::B;"), ("b/c.rs", second), ("flows.rs", "")];
+            let source =
+                |(name, text): (&str, &str)| Source::new(&format!("{NODE_SRC}{name}"), text.into());
+            let mut findings = Vec::new();
+            check(&files.map(source), &mut findings);
+            Vec::from_iter(findings.into_iter().map(|finding| finding.message))
+        };
+        assert!(messages("use crate::b::B;").is_empty());
+        assert_eq!(
+            messages("use crate::a::{A, C};"),
+            ["these components use each other: a -> b -> a"]
+        );
     }
 
     #[test]

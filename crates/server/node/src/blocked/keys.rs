@@ -7,7 +7,8 @@
 //! In a cluster the retry is not routed again, because blocked clients are checked whenever the
 //! topology changes. The exception is a deleted key, which may have been migrated.
 
-use super::{Deadline, DelayedRequest};
+use crate::delayed_request::Deadline;
+use crate::delayed_request::DelayedRequest;
 use crate::statistics::Statistics;
 use machine::{ConnId, Instant, Out};
 use session::{Awaited, Requests, Sessions};

@@ -1,7 +1,7 @@
 //! CLIENT PAUSE and internal write pauses. Requests wait, and nothing else changes the data or the
 //! replication offset meanwhile.
 
-use super::DelayedRequest;
+use crate::delayed_request::DelayedRequest;
 use machine::{ConnId, Instant, Span};
 use std::collections::BTreeSet;
 

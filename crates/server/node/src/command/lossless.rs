@@ -1,6 +1,6 @@
 //! LOSSLESS, REPLCONF WITNESS, and what REPLICAOF does in lossless mode.
 
-use crate::blocked::DelayedRequest;
+use crate::delayed_request::DelayedRequest;
 use crate::lossless_mode::supersession_reason;
 use crate::lossless_mode::{Answer, GenerationOrder, GenerationStep, Goal};
 use crate::node::Node;

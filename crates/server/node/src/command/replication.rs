@@ -1,6 +1,6 @@
 //! REPLICAOF, FAILOVER, REPLCONF, PSYNC, SYNC, ROLE and the replication section of INFO.
 
-use crate::blocked::DelayedRequest;
+use crate::delayed_request::DelayedRequest;
 use crate::lossless_mode::{Answer, Goal};
 use crate::node::Node;
 use crate::recovery::REFUSAL_HINT;

@@ -2,9 +2,10 @@
 
 use crate::file_owner::FileOwner;
 use crate::node::Node;
-use crate::persistence::{LoadSource, SavedReplInfo};
+use crate::persistence::LoadSource;
 use crate::primary::{FullSync, FullSyncHeader};
 use crate::recovery::{Purpose, REFUSAL_HINT};
+use crate::repl_info::SavedReplInfo;
 use crate::replica::{IncomingRdb, NewDataset, SyncedReplInfo};
 use crate::replication_stream::new_id;
 use crate::snapshot::SnapshotFormat;

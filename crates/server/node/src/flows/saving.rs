@@ -1,9 +1,10 @@
 //! Starts and advances snapshots to files (RDB saves and AOF bases), and handles their results.
 
 use crate::node::Node;
+use crate::persistence::RecentStream;
 use crate::persistence::aof::offset_annotation;
-use crate::persistence::{RecentStream, SavedReplInfo};
 use crate::recovery::DataFile;
+use crate::repl_info::SavedReplInfo;
 use crate::snapshot::{Outcome, PressureLimits, Saved, SnapshotFormat};
 use machine::{AnyMessage, FileError, FileOutput, Level, Now, Out, Span, Ticket};
 use store::keyspace::{MARKERS_FIELD, OPEN_SLOTS_FIELD};

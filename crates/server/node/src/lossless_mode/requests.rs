@@ -1,7 +1,7 @@
 //! Commands whose replies wait for the witnesses.
 
 use super::{GenerationOrder, LosslessMode};
-use crate::blocked::DelayedRequest;
+use crate::delayed_request::DelayedRequest;
 use cluster::message::FailoverCause;
 use machine::{ConnId, Instant, Span};
 

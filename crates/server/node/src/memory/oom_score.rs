@@ -3,8 +3,7 @@
 //! The score is a file in `/proc`. `relative` adds to its original value and `no` restores that.
 //! The score depends on the role, so that replicas can be killed first.
 
-use crate::file_owner::FileOwner;
-use crate::persistence::FileIds;
+use crate::file_owner::{FileIds, FileOwner};
 use config::{Change, Config};
 use machine::{ConnId, FileError, FileOp, FileOutput, Level, OpenMode, Out, Ticket};
 use std::collections::VecDeque;

@@ -1,7 +1,7 @@
 //! Delays writes to keys that are being migrated.
 
 use super::Migrations;
-use crate::blocked::DelayedRequest;
+use crate::delayed_request::DelayedRequest;
 use session::Session;
 use wire::command::{self, Command, CommandId, flag};
 use wire::slot::slot;

@@ -20,9 +20,9 @@ mod op_sequence;
 mod rewrite;
 mod writer;
 
-use super::{FileIds, Sizes, TruncatedFile};
+use super::{Sizes, TruncatedFile};
 
-use crate::file_owner::FileOwner;
+use crate::file_owner::{FileIds, FileOwner};
 use crate::recent_writes::RecentWrites;
 use crate::replication_stream::ReplicationStream;
 use backpressure::Pressure;

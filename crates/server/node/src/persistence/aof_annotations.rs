@@ -1,7 +1,7 @@
 //! Interprets the annotations of an AOF file while its commands are replayed.
 
 use super::aof::offset_annotation;
-use super::repl_info::SavedReplInfo;
+use crate::repl_info::SavedReplInfo;
 use std::ops::Range;
 use store::aof::RESTORE_ANNOTATION;
 use store::aof::checksum::{Section, Verdict};

@@ -5,7 +5,7 @@
 
 use super::aof_annotations::Annotations;
 use super::recent_stream::RecentStream;
-use super::repl_info::SavedReplInfo;
+use crate::repl_info::SavedReplInfo;
 use crate::replica::{CommandEnd, CommandSink, StreamDecoder, sink_fn};
 use std::sync::Arc;
 use wire::number;

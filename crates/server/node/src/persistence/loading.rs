@@ -4,12 +4,12 @@
 //! AOF commands are returned to the node, which executes them.
 
 use super::RecentStream;
-use super::SavedReplInfo;
 use super::aof_gaps::GapCheck;
 use super::aof_replay::{AofReplay, FileEnd};
 use super::load_error::{LoadFailure, RejectedCommand};
 use super::rdb_parser::{Chunk, Parsed, RdbParser};
 use crate::file_owner::FileOwner;
+use crate::repl_info::SavedReplInfo;
 use crate::replica::CommandSink;
 use config::Rdb;
 use machine::{

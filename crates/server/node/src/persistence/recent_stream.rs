@@ -4,7 +4,7 @@
 //! An AOF has the replication stream, except for pub/sub messages. Newlines take their place, so
 //! that the offsets stay the same. The final RDB file has the backlog in an AUX field.
 
-use super::repl_info::SavedReplInfo;
+use crate::repl_info::SavedReplInfo;
 use crate::replication_stream::{EXEC, MULTI, ReplicationStream};
 use replication::{BacklogSlice, EarlierIds, ReplicationId};
 use store::rdb::Item;

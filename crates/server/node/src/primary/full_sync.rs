@@ -2,7 +2,7 @@
 
 use super::ReplicaLinks;
 use super::rdb_transfer::Step;
-use crate::persistence::FileIds;
+use crate::file_owner::FileIds;
 use config::Repl;
 use machine::{ConnId, FileError, FileOutput, Instant, Level, Out, Span, Ticket};
 use replication::{Replica, ReplicaState, ReplicationId};

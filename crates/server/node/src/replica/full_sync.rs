@@ -6,7 +6,7 @@
 
 use super::PrimaryLink;
 use crate::file_owner::FileOwner;
-use crate::persistence::SavedReplInfo;
+use crate::repl_info::SavedReplInfo;
 use config::Rdb;
 use machine::{FileError, FileId, FileOp, FileOutput, Instant, OpenMode, Out, Ticket};
 use replication::FullResync;

@@ -2,7 +2,8 @@
 //! ready.
 
 use super::{Call, RequestContext};
-use crate::blocked::{BlockedClient, DbKey, DelayedRequest};
+use crate::blocked::{BlockedClient, DbKey};
+use crate::delayed_request::DelayedRequest;
 use crate::node::Node;
 use machine::{ConnId, Now, Out, Span};
 use session::{Awaited, Requests, Session};

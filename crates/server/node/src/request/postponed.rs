@@ -3,7 +3,7 @@
 use super::admit::{CommandRejection, LOADING};
 use super::execute::counted_command;
 use super::{Call, RequestContext};
-use crate::blocked::DelayedRequest;
+use crate::delayed_request::DelayedRequest;
 use crate::node::Node;
 use crate::shutdown::ShutdownOptions;
 use crate::slot_jobs::Verdict;

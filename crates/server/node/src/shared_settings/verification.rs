@@ -1,6 +1,6 @@
 //! The requests that wait until this server has verified that its users are current.
 
-use crate::blocked::DelayedRequest;
+use crate::delayed_request::DelayedRequest;
 use machine::{ConnId, Instant, Span};
 
 /// How long they wait. It is below the timeout of the servers' connections to each other.

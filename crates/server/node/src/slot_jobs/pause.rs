@@ -1,7 +1,7 @@
 //! Delays the requests for slots that are changing owner, and throttles writers to slots whose
 //! target is behind.
 
-use crate::blocked::DelayedRequest;
+use crate::delayed_request::DelayedRequest;
 use machine::{ConnId, Instant, Span};
 use session::Session;
 use wire::bus::SlotSet;

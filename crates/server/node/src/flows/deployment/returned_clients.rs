@@ -4,7 +4,7 @@
 //! replies are committed and their next requests have not run. The proxy then needs only their
 //! state to continue them on the new primary.
 
-use crate::blocked::DelayedRequest;
+use crate::delayed_request::DelayedRequest;
 use crate::node::Node;
 use crate::request::credentials;
 use connector::ReturnedClient;

@@ -4,8 +4,8 @@
 //! begin with `#`. Up to the next such line, every following byte of the file is a byte of the
 //! replication stream, except for other annotations.
 
-use super::super::SavedReplInfo;
 use crate::lossless_mode::LosslessMode;
+use crate::repl_info::SavedReplInfo;
 use crate::replication_stream::ReplicationStream;
 use replication::ReplicationId;
 use wire::number;

@@ -8,8 +8,7 @@ use super::op_sequence::{OpSequence, Step};
 use super::writer::AofWriter;
 use super::{Aof, AofAction, DiscoveryGoal, Stage, create_incr_file, write_manifest};
 
-use crate::file_owner::FileOwner;
-use crate::persistence::FileIds;
+use crate::file_owner::{FileIds, FileOwner};
 use crate::replication_stream::ReplicationStream;
 use machine::{
     FileError, FileId, FileOp, FileOutput, Instant, Level, Now, OpenMode, Out, Span, Ticket,
