@@ -3,12 +3,12 @@
 //! It keeps no state, so any server can continue where another has stopped. Steps that only add a
 //! copy or a working witness come first. All others wait until the deployment is healthy and calm.
 
+mod auto_takeover;
 mod copies;
 mod exchange;
 mod founding;
 mod layout;
 mod libraries;
-mod recovery;
 mod slots;
 #[cfg(test)]
 mod tests;
@@ -59,7 +59,7 @@ fn plan(seen: &Observation<'_>) -> Planned {
     founding::admit(seen)?;
     let layout = Layout::new(seen);
     slots::assign(seen, &layout)?;
-    recovery::take_over(seen)?;
+    auto_takeover::take_over(seen)?;
     witnesses::repair(seen, &layout, witnesses::PATIENCE)?;
     copies::rescue(seen, &layout)?;
     exchange::proceed(seen, &layout)?;

@@ -13,7 +13,7 @@ mod maintenance;
 mod migration;
 mod permission;
 mod queries;
-mod recovery;
+mod reattachment;
 mod redirect;
 mod replies;
 mod requests;

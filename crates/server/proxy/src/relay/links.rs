@@ -2,7 +2,7 @@
 
 mod link;
 mod link_log;
-mod recovery;
+mod reattachment;
 mod resend_buffer;
 
 use super::login::{Login, LoginId, Logins};
@@ -12,8 +12,8 @@ use connector::{ConnectAttempt, SlotMap, Target};
 use core::net::IpAddr;
 use link::LinkState;
 use machine::{Address, ConnId, Instant, NetError, Out, Span, Status, Token};
-use recovery::Recovery;
-pub(crate) use recovery::Refusal;
+use reattachment::Reattachment;
+pub(crate) use reattachment::Refusal;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use link::{Link, LostRequest, Skipped, SubscriptionReply};
@@ -62,8 +62,8 @@ pub(crate) struct Links {
     tls: bool,
     /// The servers are the nodes of a deployment, which keep reply logs.
     logs_replies: bool,
-    recovering: BTreeMap<LinkId, Recovery>,
-    next_recovery_check: Option<Instant>,
+    reattaching: BTreeMap<LinkId, Reattachment>,
+    next_reattachment_check: Option<Instant>,
     own_node: Option<OwnNode>,
     /// Cluster nodes that have lost a connection and not answered since. A dying process may still
     /// accept the next one, and a write sent over it would be in doubt too.
@@ -409,7 +409,7 @@ impl Links {
         self.disconnect(id, out);
         let (_, link) = self.all[id.at as usize].take()?;
         self.free.push(id.at);
-        self.recovering.remove(&id);
+        self.reattaching.remove(&id);
         link.add_traffic_to(self.closed.entry(link.server).or_default());
         Some(link)
     }
@@ -486,7 +486,7 @@ impl Links {
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.sweep.into_iter().chain(self.next_recovery_check).min()
+        self.sweep.into_iter().chain(self.next_reattachment_check).min()
     }
 
     /// Closes idle connections and those of unused logins, if that is due.
@@ -531,16 +531,16 @@ impl Links {
     }
 }
 
-/// Links that [recover](recovery) the replies to their writes.
+/// Links that [reattach](reattachment), to fetch the replies to their writes.
 impl Links {
     #[inline]
-    pub(crate) fn is_recovering(&self, id: LinkId) -> bool {
-        !self.recovering.is_empty() && self.recovering.contains_key(&id)
+    pub(crate) fn is_reattaching(&self, id: LinkId) -> bool {
+        !self.reattaching.is_empty() && self.reattaching.contains_key(&id)
     }
 
     /// Ends the connection of a link, but keeps the link if a reply log can show the outcome of its
     /// writes. Returns whether it does.
-    pub(crate) fn begin_recovery(
+    pub(crate) fn begin_reattachment(
         &mut self,
         id: LinkId,
         why: Option<NetError>,
@@ -556,8 +556,8 @@ impl Links {
         self.disconnect(id, out);
         self.count_loss(origin);
         self.suspect(origin, out);
-        self.recovering.insert(id, Recovery::new(origin, slot, now));
-        self.next_recovery_check = Some(now);
+        self.reattaching.insert(id, Reattachment::new(origin, slot, now));
+        self.next_reattachment_check = Some(now);
         true
     }
 
@@ -570,18 +570,18 @@ impl Links {
         out: &mut Out,
     ) {
         self.disconnect(id, out);
-        if let Some((server, recovery)) = self.server(id).zip(self.recovering.get_mut(&id)) {
-            recovery.on_failure(server, refusal, now);
+        if let Some((server, reattachment)) = self.server(id).zip(self.reattaching.get_mut(&id)) {
+            reattachment.on_failure(server, refusal, now);
         }
     }
 
-    pub(crate) fn take_recovery_check(&mut self, now: Instant) -> bool {
-        self.next_recovery_check.take_if(|at| *at <= now).is_some()
+    pub(crate) fn take_reattachment_check(&mut self, now: Instant) -> bool {
+        self.next_reattachment_check.take_if(|at| *at <= now).is_some()
     }
 
     /// Lets each link without a connection ask its next node. Returns the links that have to give
     /// up. `owner` finds the primary of a slot.
-    pub(crate) fn advance_recoveries(
+    pub(crate) fn advance_reattachments(
         &mut self,
         owner: impl Fn(u16) -> Option<u32>,
         primaries: &[u32],
@@ -589,10 +589,10 @@ impl Links {
         out: &mut Out,
     ) -> Vec<LinkId> {
         let (mut due, mut failed) = (Vec::new(), Vec::new());
-        for (&id, recovery) in &self.recovering {
-            match self.get(id).zip(recovery.next_node(&owner, primaries, now)) {
+        for (&id, reattachment) in &self.reattaching {
+            match self.get(id).zip(reattachment.next_node(&owner, primaries, now)) {
                 Some((link, next)) => {
-                    let is_paused = next == link.server && recovery.is_paused(now);
+                    let is_paused = next == link.server && reattachment.is_paused(now);
                     due.extend((link.is_disconnected() && !is_paused).then_some((id, next)));
                 }
                 None => failed.push(id),
@@ -601,8 +601,8 @@ impl Links {
         for (id, server) in due {
             self.reconnect(id, server, now, out);
         }
-        self.next_recovery_check =
-            (!self.recovering.is_empty()).then_some(now + recovery::CHECK_INTERVAL);
+        self.next_reattachment_check =
+            (!self.reattaching.is_empty()).then_some(now + reattachment::CHECK_INTERVAL);
         failed
     }
 

@@ -1,4 +1,4 @@
-//! `holdfast lossless recover`: finds the servers, shows the [plan](recovery::Plan) for them, and
+//! `holdfast lossless recover`: finds the servers, shows the [plan](Plan) for them, and
 //! carries it out on confirmation.
 
 mod execute;
@@ -7,7 +7,7 @@ mod report;
 use crate::lossless::error::{Error, Result};
 use client::Address;
 use client::info::address;
-use recovery::{Action, Choices, Plan, Server, Step};
+use disaster_recovery::{Action, Choices, Plan, Server, Step};
 use std::collections::BTreeSet;
 use std::io::{BufRead, Write};
 use std::time::Duration;

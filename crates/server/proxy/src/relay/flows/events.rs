@@ -16,8 +16,8 @@ impl Machine for Relay {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         match event {
             Event::Received { conn, bytes } => match self.links.at(conn) {
-                Some(link) if self.links.is_recovering(link) => {
-                    self.recovery_replies(link, bytes, now, out)
+                Some(link) if self.links.is_reattaching(link) => {
+                    self.reattachment_replies(link, bytes, now, out)
                 }
                 Some(link) => self.replies(link, bytes, now, out),
                 None => self.requests(conn, bytes, now, out),
@@ -126,7 +126,7 @@ impl Relay {
     /// Runs the timers that are due.
     fn wake(&mut self, now: Now, out: &mut Out) {
         self.advance_maintenance(now.mono, out);
-        self.advance_recoveries(now, out);
+        self.advance_reattachments(now, out);
         self.run_retries(now, out);
         while let Some(client) = self.deferred.pop_due(now.mono) {
             if self.clients.get(client).is_some() {

@@ -40,9 +40,9 @@ pub(super) enum Outcome {
 impl Relay {
     /// Handles a failed or closed server connection.
     pub(super) fn lost(&mut self, id: LinkId, why: Option<NetError>, now: Now, out: &mut Out) {
-        if self.links.is_recovering(id) {
+        if self.links.is_reattaching(id) {
             self.links.end_attempt(id, Refusal::Transient, now.mono, out);
-        } else if !self.links.begin_recovery(id, why, now.mono, out) {
+        } else if !self.links.begin_reattachment(id, why, now.mono, out) {
             return self.end_link(id, Outcome::Unknown(why), now, out);
         }
         let Some(link) = self.links.get(id) else { return };
@@ -59,9 +59,9 @@ impl Relay {
 
     /// Removes a lost link, and retries or fails its pending requests.
     pub(super) fn end_link(&mut self, id: LinkId, outcome: Outcome, now: Now, out: &mut Out) {
-        let has_recovered = self.links.is_recovering(id);
+        let was_reattaching = self.links.is_reattaching(id);
         let Some(mut link) = self.links.remove(id, out) else { return };
-        if !has_recovered {
+        if !was_reattaching {
             self.links.count_loss(link.server);
         }
         if let Some(owner) = link.owner()
@@ -80,7 +80,7 @@ impl Relay {
         let (front, login) = (link.front, link.login);
         let is_cluster = self.backends[front].is_cluster();
         let why = if let Outcome::Unknown(why) = outcome { why } else { None };
-        if !has_recovered {
+        if !was_reattaching {
             if is_cluster && link.was_ready() {
                 self.links.suspect(link.server, out);
             }

@@ -38,7 +38,7 @@ struct Loss {
 }
 
 /// A connection to a server. Its frontend and login never change, and its server only while it
-/// [recovers](super::recovery).
+/// [reattaches](super::reattachment).
 pub(crate) struct Link {
     pub(crate) server: u32,
     pub(crate) front: u16,

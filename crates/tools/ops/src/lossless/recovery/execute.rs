@@ -4,7 +4,7 @@ use super::{Recovery, Situation};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::server;
 use client::{Code, retry};
-use recovery::{Action, ShardPlan};
+use disaster_recovery::{Action, ShardPlan};
 use std::time::Instant;
 use survey::{Kind, Node};
 use transfer::discard::Proof;

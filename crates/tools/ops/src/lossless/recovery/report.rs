@@ -2,7 +2,7 @@
 
 use super::Situation;
 use client::table::align;
-use recovery::{Action, Server, ShardPlan};
+use disaster_recovery::{Action, Server, ShardPlan};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use survey::{Deployment, Kind, Shard};
@@ -337,7 +337,7 @@ impl ShardReport<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use recovery::{Choices, Plan};
+    use disaster_recovery::{Choices, Plan};
 
     #[test]
     fn a_former_primary_whose_witnesses_have_been_replaced_may_miss_all_later_writes() {

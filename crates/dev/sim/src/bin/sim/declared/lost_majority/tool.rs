@@ -3,7 +3,7 @@
 use crate::declared::pods::Site;
 use crate::deployment::Outcome;
 use crate::server::PORT;
-use recovery::{Choices, Plan, Server};
+use disaster_recovery::{Choices, Plan, Server};
 use wire::proxied::trust_file_name;
 
 /// Why a run ends before its last command.

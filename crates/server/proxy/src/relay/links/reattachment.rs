@@ -23,7 +23,7 @@ pub(crate) enum Refusal {
     NoLog,
 }
 
-pub(super) struct Recovery {
+pub(super) struct Reattachment {
     began: Instant,
     /// The node that had the link, and the slot of its first write.
     origin: u32,
@@ -35,9 +35,9 @@ pub(super) struct Recovery {
     paused_until: Instant,
 }
 
-impl Recovery {
+impl Reattachment {
     pub(super) fn new(origin: u32, slot: u16, now: Instant) -> Self {
-        Recovery {
+        Reattachment {
             began: now,
             origin,
             slot,
@@ -86,10 +86,10 @@ mod tests {
     #[test]
     fn a_demoted_node_is_asked_again_after_its_promotion() {
         let (origin, successor, now) = (1, 2, Instant(0));
-        let mut recovery = Recovery::new(origin, 0, now);
-        recovery.on_failure(origin, Refusal::NotPrimary, now);
-        recovery.on_failure(successor, Refusal::NoLog, now);
-        assert_eq!(recovery.next_node(|_| Some(successor), &[successor], now), None);
-        assert_eq!(recovery.next_node(|_| Some(origin), &[origin], now), Some(origin));
+        let mut reattachment = Reattachment::new(origin, 0, now);
+        reattachment.on_failure(origin, Refusal::NotPrimary, now);
+        reattachment.on_failure(successor, Refusal::NoLog, now);
+        assert_eq!(reattachment.next_node(|_| Some(successor), &[successor], now), None);
+        assert_eq!(reattachment.next_node(|_| Some(origin), &[origin], now), Some(origin));
     }
 }

@@ -13,22 +13,28 @@ use wire::reply_scanner::ReplyScanner;
 use wire::resumable::{OMITTED_REPLY, UNKNOWN_OUTCOME};
 
 impl Relay {
-    /// Lets the recovering links ask the current primaries, and ends those that have to give up.
-    pub(super) fn advance_recoveries(&mut self, now: Now, out: &mut Out) {
-        if !self.links.take_recovery_check(now.mono) {
+    /// Lets the reattaching links ask the current primaries, and ends those that have to give up.
+    pub(super) fn advance_reattachments(&mut self, now: Now, out: &mut Out) {
+        if !self.links.take_reattachment_check(now.mono) {
             return;
         }
         // Only a proxy with one frontend knows a deployment.
         let backend = &self.backends[0];
         let owner = |slot| backend.owner(slot).map(|(server, _)| server);
-        for id in self.links.advance_recoveries(owner, &backend.all_primaries(), now.mono, out) {
+        for id in self.links.advance_reattachments(owner, &backend.all_primaries(), now.mono, out) {
             self.end_link(id, Outcome::Unknown(None), now, out);
         }
     }
 
-    /// Takes a node's replies to the handshake of a recovering link. The last is that to FETCH.
+    /// Takes a node's replies to the handshake of a reattaching link. The last is that to FETCH.
     #[cold]
-    pub(super) fn recovery_replies(&mut self, id: LinkId, bytes: &[u8], now: Now, out: &mut Out) {
+    pub(super) fn reattachment_replies(
+        &mut self,
+        id: LinkId,
+        bytes: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) {
         let mut at = 0;
         while let Some(link) = self.links.get_mut(id).filter(|link| link.is_in_handshake()) {
             let reply = match link.scanner().find(&bytes[at..]) {
