@@ -28,8 +28,11 @@ pub struct Reliance {
 impl Reliance {
     /// The statement of the server with this report, if that is a stopping primary of a cluster.
     pub fn of(report: &Report) -> Option<Self> {
-        let shard = report.shard.filter(|_| report.is_stopping && !report.slots.is_empty())?;
-        Some(Reliance { shard, term: report.term })
+        let shard = report
+            .lossless
+            .shard
+            .filter(|_| report.activity.is_stopping && !report.cluster.slots.is_empty())?;
+        Some(Reliance { shard, term: report.lossless.term })
     }
 
     /// Parses the arguments of DEPLOYMENT REPORT.
@@ -47,7 +50,7 @@ impl Reliance {
     /// Whether the statement is about the server with this report, and the primary has not been
     /// replaced yet.
     pub fn concerns(self, own: &Report) -> bool {
-        own.shard == Some(self.shard) && own.term <= self.term
+        own.lossless.shard == Some(self.shard) && own.lossless.term <= self.term
     }
 
     /// Whether the server that has received the statement `age` ago has to stay in its shard.
@@ -70,24 +73,33 @@ impl Need {
     pub fn of<'r>(own: &'r Report, others: impl Iterator<Item = &'r Report>) -> Option<Need> {
         let is_other = |peer: &&Report| own.shares_deployment(peer) && peer.run != own.run;
         let members = Vec::from_iter(others.filter(is_other));
-        let staying = Vec::from_iter(members.iter().filter(|peer| !peer.is_stopping));
+        let staying = Vec::from_iter(members.iter().filter(|peer| !peer.activity.is_stopping));
         if staying.is_empty() || !Rule::StayWhileNeeded.applies() {
             return None;
         }
-        let primaries = members.iter().copied().chain([own]).filter(|node| !node.slots.is_empty());
+        let primaries =
+            members.iter().copied().chain([own]).filter(|node| !node.cluster.slots.is_empty());
         // A primary that has just gone may have no successor yet.
-        let primary = primaries.clone().find(|node| node.shard == own.shard);
+        let primary = primaries.clone().find(|node| node.lossless.shard == own.lossless.shard);
         let is_copy = |node: &Report| {
-            let is_listed = primary.unwrap_or(own).copies.contains(&node.node) && node.is_in_sync;
-            node.shard == own.shard && (is_listed || !node.slots.is_empty())
+            let is_listed = primary.unwrap_or(own).lossless.copies.contains(&node.node)
+                && node.lossless.is_in_sync;
+            node.lossless.shard == own.lossless.shard
+                && (is_listed || !node.cluster.slots.is_empty())
         };
         let lacks_witness = |primary: &Report| {
-            let stays =
-                |named: &&WitnessRef| staying.iter().any(|peer| peer.witness == Some(named.id));
-            let is_named = primary.witnesses.iter().any(|named| own.witness == Some(named.id));
+            let stays = |named: &&WitnessRef| {
+                staying.iter().any(|peer| peer.as_witness.witness == Some(named.id))
+            };
+            let is_named = primary
+                .lossless
+                .witnesses
+                .iter()
+                .any(|named| own.as_witness.witness == Some(named.id));
             is_named
-                && 2 * primary.witnesses.iter().filter(stays).count() <= primary.witnesses.len()
-                || own.is_retained && primary.is_changing_witnesses
+                && 2 * primary.lossless.witnesses.iter().filter(stays).count()
+                    <= primary.lossless.witnesses.len()
+                || own.activity.is_retained && primary.lossless.is_changing_witnesses
         };
         let staying_copies = staying.iter().filter(|peer| is_copy(peer)).count();
         if is_copy(own) && staying_copies < primary.unwrap_or(own).copies_to_stay() {

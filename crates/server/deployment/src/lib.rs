@@ -30,7 +30,7 @@ mod observation;
 mod order;
 mod peers;
 mod plan;
-mod report;
+pub mod report;
 mod rule;
 mod service_watch;
 mod settings;

@@ -113,7 +113,7 @@ impl LibraryUpdate {
 }
 
 impl LibraryDistribution {
-    /// See [`Report::library_version`].
+    /// See [`crate::report::Functions::library_version`].
     pub fn version(&self) -> Version {
         self.version
     }
@@ -178,7 +178,7 @@ impl LibraryDistribution {
     ) -> Vec<(Address, LibraryUpdate)> {
         let Some(round) = &mut self.round else { return Vec::new() };
         if round.paused_until.take_if(|until| *until <= now).is_some() {
-            let latest = peers.iter().filter_map(|(_, peer)| peer.library_version).max();
+            let latest = peers.iter().filter_map(|(_, peer)| peer.functions.library_version).max();
             if let Some(latest) = latest.filter(|latest| *latest > round.version) {
                 self.version = self.version.max(latest);
                 self.begin(LibraryScope::Named(BTreeSet::new()), nonce);
@@ -187,9 +187,9 @@ impl LibraryDistribution {
         let Some(round) = &mut self.round else { return Vec::new() };
         round.confirmed = round.confirmed.union(own_slots);
         let mut updates = Vec::new();
-        for (address, peer) in peers.iter().filter(|(_, peer)| peer.is_serving) {
-            let slots = peer.slots.without(&round.confirmed);
-            if peer.library_version.is_none() {
+        for (address, peer) in peers.iter().filter(|(_, peer)| peer.lossless.is_serving) {
+            let slots = peer.cluster.slots.without(&round.confirmed);
+            if peer.functions.library_version.is_none() {
                 // UPGRADE(0.4): it takes no update. Its clients send their changes to each shard.
                 round.confirmed = round.confirmed.union(&slots);
             } else if !slots.is_empty() && round.paused_until.is_none() {

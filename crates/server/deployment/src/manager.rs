@@ -200,8 +200,8 @@ impl Manager {
         if announcement.ready == own.run {
             self.is_confirmed = true;
         }
-        let is_covered = own.settings.covers(sender.settings)
-            && (sender.shard.is_some() || own.is_empty_spare())
+        let is_covered = own.shared.settings.covers(sender.shared.settings)
+            && (sender.lossless.shard.is_some() || own.is_empty_spare())
             && !self.may_be_superseded();
         if let Some(left) = announcement.trusted_until.checked_sub(own.clock).filter(|_| is_covered)
         {
@@ -306,7 +306,7 @@ impl Manager {
         self.peers.findings.is_superseded()
     }
 
-    /// See [`Report::may_be_superseded`].
+    /// See [`crate::report::Shared::may_be_superseded`].
     pub fn may_be_superseded(&self) -> bool {
         self.first_survey_deadline.is_some() || self.has_found_successor()
     }
@@ -370,24 +370,26 @@ impl Manager {
         let own = situation.own;
         self.vote.begin(now);
         self.peers.findings.update(own);
-        let has_manager = own.is_leader || self.announced(now).is_some();
+        let has_manager = own.activity.is_leader || self.announced(now).is_some();
         let is_settled = has_manager && self.is_confirmed && !own.is_superseded;
         let is_settled = is_settled && self.is_verified(now) && !situation.is_urgent;
         let is_settled = is_settled && !situation.has_library_update;
         // Only the manager of a healthy cluster polls, or the traffic would be quadratic.
-        self.is_surveying =
-            !own.shape.is_cluster || own.is_leader || situation.is_isolated || !is_settled;
+        self.is_surveying = !own.directives.shape.is_cluster
+            || own.activity.is_leader
+            || situation.is_isolated
+            || !is_settled;
         if !self.is_surveying {
             self.stop_surveying(now, out);
             return None;
         }
-        if own.is_leader && !self.is_managing {
+        if own.activity.is_leader && !self.is_managing {
             self.is_managing = true;
             self.changed_at = now;
             self.peers.refresh(now);
         }
         self.peers.select(situation.others, |peer| own.shares_deployment(peer), out);
-        if !own.is_leader && !self.has_all_votes(own, now) {
+        if !own.activity.is_leader && !self.has_all_votes(own, now) {
             self.is_managing = false;
         }
         // Before any order, so that a new member has the hash seed when it gets data.
@@ -449,7 +451,8 @@ impl Manager {
             answers.filter(|(peer, _)| peer.name == own.name || own.shares_deployment(peer));
         let is_valid = |asked| now.since(asked) < vote::VALIDITY;
         self.vote.get() == Some(&own.node)
-            && voters.all(|(peer, asked)| peer.vote == own.vote && is_valid(asked))
+            && voters
+                .all(|(peer, asked)| peer.activity.vote == own.activity.vote && is_valid(asked))
     }
 
     fn plan(&mut self, situation: Situation<'_>, now: Instant) -> Option<Next> {
@@ -477,8 +480,9 @@ impl Manager {
         self.history.observe(&seen, now);
         seen.is_calm = self.history.is_calm(now);
         seen.is_stable = self.history.has_been_calm(self.declaration.replace_after, now);
-        self.vote.update(plan::candidate(&seen).filter(|_| !own.is_leader), now);
-        self.is_managing = own.is_leader || (own.vote.is_some() && self.has_all_votes(own, now));
+        self.vote.update(plan::candidate(&seen).filter(|_| !own.activity.is_leader), now);
+        self.is_managing =
+            own.activity.is_leader || (own.activity.vote.is_some() && self.has_all_votes(own, now));
         if self.announced(now).is_some() {
             return None;
         }
@@ -486,7 +490,7 @@ impl Manager {
             return Some(Next::Problem("This server is not in deployment-peers".into()));
         }
         let ready = if self.is_managing { plan::ready(&seen) } else { Vec::new() };
-        let has_leader = self.is_managing || seen.nodes.iter().any(|node| node.is_leader);
+        let has_leader = self.is_managing || seen.nodes.iter().any(|node| node.activity.is_leader);
         let next = match (plan::next(&seen), seen.absent.first()) {
             // No server takes the step, because a manager without a lease needs that peer's vote.
             (Some(Next::Step(_)), Some(peer)) if !has_leader => {
@@ -592,6 +596,7 @@ impl Manager {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report;
 
     #[test]
     fn a_spare_cannot_announce_that_the_users_of_a_survivor_are_current() {
@@ -599,12 +604,19 @@ mod tests {
             node: run.into(),
             run: run.into(),
             deployment: Some(DeploymentId(1)),
-            settings: Settings::default().stamp(),
+            shared: report::Shared { settings: Settings::default().stamp(), ..Default::default() },
             ..Report::default()
         };
-        let own = Report { shard: Some(lossless::ShardId(1)), ..member("a") };
-        for shard in [None, own.shard] {
-            let sender = Report { shard, has_records: true, ..member("b") };
+        let own = Report {
+            lossless: report::Lossless { shard: Some(lossless::ShardId(1)), ..Default::default() },
+            ..member("a")
+        };
+        for shard in [None, own.lossless.shard] {
+            let sender = Report {
+                lossless: report::Lossless { shard, ..Default::default() },
+                as_witness: report::AsWitness { has_records: true, ..Default::default() },
+                ..member("b")
+            };
             let status = Status::new(State::Ok, "");
             let words = Vec::from_iter(Announcement::words(&sender, &status, "", false, 1000));
             let words = Vec::from_iter(words.iter().map(String::as_bytes));

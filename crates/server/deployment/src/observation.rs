@@ -82,7 +82,11 @@ impl<'o> Node<'o> {
     }
 
     pub(crate) fn host(&self) -> &'o str {
-        if self.host.is_empty() { self.address().host() } else { &self.report.host }
+        if self.directives.host.is_empty() {
+            self.address().host()
+        } else {
+            &self.report.directives.host
+        }
     }
 
     pub(crate) fn is_member(&self) -> bool {
@@ -91,30 +95,33 @@ impl<'o> Node<'o> {
 
     /// Whether this member shows that the deployment has been founded.
     pub(crate) fn has_founded(&self) -> bool {
-        self.shard.is_some() || self.shape.is_cluster
+        self.lossless.shard.is_some() || self.directives.shape.is_cluster
     }
 
     /// Whether it has anything from before it was given the directives.
     pub(crate) fn has_history(&self) -> bool {
-        self.has_data || self.shard.is_some() || !self.slots.is_empty() || self.neighbour.is_some()
+        self.replication.has_data
+            || self.lossless.shard.is_some()
+            || !self.cluster.slots.is_empty()
+            || self.cluster.neighbour.is_some()
     }
 
     pub(crate) fn memory(&self) -> MemoryUse {
-        MemoryUse { used: self.used_memory, limit: self.max_memory }
+        MemoryUse { used: self.memory.used_memory, limit: self.memory.max_memory }
     }
 
     /// Whether the manager may make this replica the successor of `primary`.
     pub(crate) fn may_succeed(&self, primary: Node<'_>) -> bool {
-        self.is_electable
-            && self.sickness.is_none()
-            && !primary.memory().is_too_much_for(self.max_memory)
+        self.replication.is_electable
+            && self.lossless.sickness.is_none()
+            && !primary.memory().is_too_much_for(self.memory.max_memory)
     }
 
     /// Whether it has the same data as `other`, by replication.
     pub(crate) fn is_copy_of(&self, other: &Report) -> bool {
-        let id = self.replication_ids.first().filter(|_| self.is_replica);
-        id.is_some_and(|id| other.replication_ids.contains(id))
-            || self.shard.is_some() && self.shard == other.shard
+        let id = self.replication.replication_ids.first().filter(|_| self.replication.is_replica);
+        id.is_some_and(|id| other.replication.replication_ids.contains(id))
+            || self.lossless.shard.is_some() && self.lossless.shard == other.lossless.shard
     }
 }
 
@@ -229,7 +236,8 @@ impl<'o> Observation<'o> {
             Some(why.into())
         } else if node.is_member() && !is_ours(&node) {
             Some("belongs to another deployment of the same name. Correct deployment-peers".into())
-        } else if !node.is_member() && !node.peers.iter().any(|peer| self.own.peers.contains(peer))
+        } else if !node.is_member()
+            && !node.directives.peers.iter().any(|peer| self.own.directives.peers.contains(peer))
         {
             // It may be a new server of another deployment, at an address from an old lookup.
             Some("has entirely different deployment-peers. Give all servers the same".into())
@@ -253,9 +261,11 @@ impl<'o> Observation<'o> {
                 || is_member(id)
                 || self.cluster.iter().any(|entry| entry.0.id == *id)
         };
-        let has_stray_keys = node.has_data && !node.is_replica && node.slots.is_empty();
-        let is_related = if node.shape.is_cluster {
-            node.neighbour.as_ref().is_some_and(is_known) && !has_stray_keys
+        let has_stray_keys = node.replication.has_data
+            && !node.replication.is_replica
+            && node.cluster.slots.is_empty();
+        let is_related = if node.directives.shape.is_cluster {
+            node.cluster.neighbour.as_ref().is_some_and(is_known) && !has_stray_keys
         } else {
             is_copy
         };
@@ -281,9 +291,9 @@ impl<'o> Observation<'o> {
     pub(crate) fn disagreement(&self) -> Option<String> {
         let own = self.own;
         self.declared().find_map(|node| {
-            let difference = if node.shape != own.shape {
-                format!("{}, instead of {}", node.shape, own.shape)
-            } else if node.peers != own.peers {
+            let difference = if node.directives.shape != own.directives.shape {
+                format!("{}, instead of {}", node.directives.shape, own.directives.shape)
+            } else if node.directives.peers != own.directives.peers {
                 "other deployment-peers".into()
             } else if node.name != own.name {
                 format!("deployment-name {}, instead of {}", node.name, own.name)

@@ -17,7 +17,7 @@ pub enum Order {
         deployment: DeploymentId,
         /// Found its first shard, too.
         is_founder: bool,
-        /// See [`Report::balanced_for`](crate::Report::balanced_for).
+        /// See [`crate::report::Cluster::balanced_for`].
         balanced_for: u16,
         /// The witnesses for a new shard.
         witnesses: Vec<Address>,

@@ -286,7 +286,8 @@ impl Peers {
             let is_member = |peer: &&Report| {
                 own.shares_deployment(peer) && !peer.is_superseded && peer.run != own.run
             };
-            let Some(stamp) = peer.current().filter(is_member).map(|peer| peer.settings) else {
+            let Some(stamp) = peer.current().filter(is_member).map(|peer| peer.shared.settings)
+            else {
                 continue;
             };
             let stamps = [stamp, settings.stamp()];

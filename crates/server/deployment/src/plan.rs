@@ -67,7 +67,7 @@ fn plan(seen: &Observation<'_>) -> Planned {
     copies::relieve_small_primaries(&layout)?;
     witnesses::check_successors(seen)?;
     libraries::reconcile(seen)?;
-    if seen.own.is_sharing_users {
+    if seen.own.shared.is_sharing_users {
         return Err(Next::Wait("Sharing the users".into()));
     }
     if Rule::Healthy.applies() {
@@ -86,7 +86,7 @@ fn plan(seen: &Observation<'_>) -> Planned {
 }
 
 fn check_sickness(node: Node<'_>) -> Planned {
-    match node.sickness {
+    match node.lossless.sickness {
         Some(sickness) => Err(Next::Problem(format!("{node} {}", sickness.description()))),
         None => Ok(()),
     }
@@ -102,7 +102,7 @@ fn check_permission(seen: &Observation<'_>) -> Planned {
              in an empty directory"
         )));
     }
-    match seen.nodes.iter().find(|node| node.is_paused) {
+    match seen.nodes.iter().find(|node| node.directives.is_paused) {
         Some(node) => Err(Next::Problem(format!("{node} has deployment-paused yes"))),
         None => Ok(()),
     }
@@ -115,7 +115,9 @@ fn check_health(seen: &Observation<'_>, layout: &Layout<'_>) -> Planned {
     let problem = awaited.map(|peer| peer.why.clone()).or_else(|| layout.outage(seen));
     let problem = problem.or_else(|| seen.disagreement()).or_else(|| founding::shortage(seen));
     problem.map_or(Ok(()), |why| Err(Next::Problem(why)))?;
-    let is_busy = |node: &Node<'_>| node.is_starting || node.is_busy || node.is_changing_witnesses;
+    let is_busy = |node: &Node<'_>| {
+        node.activity.is_starting || node.activity.is_busy || node.lossless.is_changing_witnesses
+    };
     let wait = if let Some(node) = layout.shards.iter().find_map(layout::Shard::syncing) {
         check_sickness(node)?;
         format!("Waiting for {node} to be in sync")
@@ -144,7 +146,7 @@ fn when_calm(seen: &Observation<'_>, planned: Planned) -> Planned {
 pub(crate) fn ready(seen: &Observation<'_>) -> Vec<String> {
     let layout = Layout::new(seen);
     let is_settled = witnesses::repair(seen, &layout, machine::Span(0)).is_ok()
-        && !seen.members().any(|node| node.is_changing_witnesses);
+        && !seen.members().any(|node| node.lossless.is_changing_witnesses);
     let is_needed = copies::repair(&layout).is_err();
     // A server that returns as a spare may have been replaced by one that has no copy yet.
     let is_refilling = layout.shards.iter().any(|shard| {
@@ -155,6 +157,7 @@ pub(crate) fn ready(seen: &Observation<'_>) -> Vec<String> {
         Some(shard) => shard.is_in_sync(*node),
         None => layout.is_whole && !is_refilling && !(is_needed && layout.keeps(*node)),
     };
-    let ready = seen.members().filter(|node| is_settled && !node.is_starting && has_place(node));
+    let ready =
+        seen.members().filter(|node| is_settled && !node.activity.is_starting && has_place(node));
     ready.filter(|node| !witnesses::may_need(seen, *node)).map(|node| node.run.clone()).collect()
 }

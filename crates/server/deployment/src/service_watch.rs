@@ -41,8 +41,13 @@ impl ServiceWatch {
     pub fn is_served(&self) -> bool {
         let reports = self.peers.iter().filter_map(|(_, peer)| peer.current());
         let mut served = Slots::default();
-        for primary in reports.filter(|report| report.is_serving && self.is_member(report)) {
-            let slots = if primary.shape.is_cluster { &primary.slots } else { &Slots::all() };
+        for primary in reports.filter(|report| report.lossless.is_serving && self.is_member(report))
+        {
+            let slots = if primary.directives.shape.is_cluster {
+                &primary.cluster.slots
+            } else {
+                &Slots::all()
+            };
             served = served.union(slots);
         }
         served == Slots::all()
@@ -58,7 +63,7 @@ impl ServiceWatch {
                 (Some((why, _)), _) => why,
                 (None, None) => "has not answered yet",
                 (None, Some(report)) if !self.is_member(report) => "is not in this deployment",
-                (None, Some(report)) if report.is_serving => "is serving",
+                (None, Some(report)) if report.lossless.is_serving => "is serving",
                 (None, Some(_)) => "is not a serving primary",
             };
             phrases.push(format!("{address} {state}"));

@@ -9,7 +9,7 @@ use wire::reply::{Protocol, Reply};
 
 /// How long a client waits for the other shards. That outlasts the failover of one.
 const TIMEOUT: Span = Span::secs(5);
-/// See [`Report::has_settled_libraries`].
+/// See [`deployment::report::Functions::has_settled_libraries`].
 const SETTLING_TIME: Span = Span::secs(20);
 /// The most names in [`SharedLibraries::delivered`]. Deleted libraries would accumulate there.
 const MAX_DELIVERED: usize = 10_000;
@@ -112,7 +112,9 @@ impl SharedLibraries {
         }
         let is_peer = |peer: &Report| own.shares_deployment(peer) && peer.node != own.node;
         let peers = Vec::from_iter(manager.reports().filter(|(_, peer)| is_peer(peer)));
-        for (address, mut update) in self.distribution.due_updates(&own.slots, &peers, nonce, now) {
+        for (address, mut update) in
+            self.distribution.due_updates(&own.cluster.slots, &peers, nonce, now)
+        {
             if manager.is_link_idle(&address) {
                 let in_scope = libraries.iter().filter(|(name, _)| update.scope.contains(name));
                 update.texts = in_scope.map(|(_, text)| text.to_vec()).collect();
@@ -162,10 +164,10 @@ impl SharedLibraries {
     }
 
     pub(crate) fn describe(&self, libraries: &Functions, report: &mut Report, now: Instant) {
-        report.library_version = Some(self.distribution.version());
-        report.library_count = libraries.len() as u64;
-        report.library_digest.clone_from(&self.summary.digest);
-        report.has_settled_libraries = self.is_settled(libraries, now);
+        report.functions.library_version = Some(self.distribution.version());
+        report.functions.library_count = libraries.len() as u64;
+        report.functions.library_digest.clone_from(&self.summary.digest);
+        report.functions.has_settled_libraries = self.is_settled(libraries, now);
     }
 
     fn is_settled(&self, libraries: &Functions, now: Instant) -> bool {

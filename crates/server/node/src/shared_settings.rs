@@ -261,10 +261,12 @@ impl SharedSettings {
 
     /// Adds what the other members need to know to a report.
     pub(crate) fn describe(&self, config: &Config, report: &mut Report) {
-        (report.settings, report.saved_settings) = (self.applied_stamp, self.saved_stamp);
-        report.overrides_users = self.settings.has_users();
-        report.lacks_users = application_users(&self.files).next().is_none();
-        (report.logins, report.saved_logins) = (logins::of(config), logins::of(&self.files));
+        (report.shared.settings, report.shared.saved_settings) =
+            (self.applied_stamp, self.saved_stamp);
+        report.shared.overrides_users = self.settings.has_users();
+        report.shared.lacks_users = application_users(&self.files).next().is_none();
+        (report.shared.logins, report.shared.saved_logins) =
+            (logins::of(config), logins::of(&self.files));
     }
 
     /// The users that the settings lack, and those that this server's files have changed or removed

@@ -33,6 +33,7 @@ const CRATES: [Layers; 3] = [
         main_type: "Cluster",
         upper: &["flows"],
         shared: &[
+            "Config",
             "Timers",
             "Epochs",
             "Links",

@@ -28,8 +28,11 @@ fn shards() -> Vec<Shard> {
 }
 
 fn report(shard: &Shard) -> Report {
-    let library_version = Some(shard.distribution.version());
-    Report { is_serving: true, slots: shard.slots.clone(), library_version, ..Report::default() }
+    let mut report = Report::default();
+    report.lossless.is_serving = true;
+    report.cluster.slots = shard.slots.clone();
+    report.functions.library_version = Some(shard.distribution.version());
+    report
 }
 
 /// Takes the next step on the link from one shard to another.

@@ -19,16 +19,19 @@ pub(super) fn repair(layout: &Layout<'_>) -> Planned {
 /// Gives a replica to a shard that cannot do without its stopping servers. Without a spare, another
 /// shard has to give up a replica: one that it can do without, or any if data would be lost.
 pub(super) fn rescue<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
-    let staying = |shard: &Shard<'o>| shard.nodes().filter(|node| !node.is_stopping).count();
+    let staying =
+        |shard: &Shard<'o>| shard.nodes().filter(|node| !node.activity.is_stopping).count();
     let short = layout.shards.iter().filter_map(|shard| {
-        let waiting = shard.nodes().find(|node| node.is_retained)?;
+        let waiting = shard.nodes().find(|node| node.activity.is_retained)?;
         (staying(shard) < shard.primary.copies_to_stay()).then_some((shard, waiting))
     });
     let Some((shard, waiting)) = short.min_by_key(|(shard, _)| staying(shard)) else {
         return Ok(());
     };
-    let stays = |node: &Node<'o>| !node.is_stopping && !node.is_witness_only;
-    if let Some(node) = layout.free.iter().copied().find(|node| stays(node) && !node.is_starting) {
+    let stays = |node: &Node<'o>| !node.activity.is_stopping && !node.directives.is_witness_only;
+    if let Some(node) =
+        layout.free.iter().copied().find(|node| stays(node) && !node.activity.is_starting)
+    {
         return attach(node, shard.primary);
     }
     // A replica that has just been removed is not free until it has saved its data.
@@ -64,7 +67,11 @@ fn add_replica<'o>(layout: &Layout<'o>, copies: impl Fn(&Shard<'o>) -> usize) ->
     else {
         return Ok(());
     };
-    let free = layout.free.iter().copied().filter(|node| layout.keeps(*node) && !node.is_starting);
+    let free = layout
+        .free
+        .iter()
+        .copied()
+        .filter(|node| layout.keeps(*node) && !node.activity.is_starting);
     let best = free.clone().min_by_key(|node| {
         // A server that suits few other shards goes first, or the last shard may get a bad one.
         let rivals = free.clone().chain(short.clone().flat_map(Shard::nodes));
@@ -82,12 +89,12 @@ pub(super) fn attach(node: Node<'_>, primary: Node<'_>) -> Planned {
 
 /// Makes a free server an empty spare.
 pub(super) fn clear(node: Node<'_>) -> Planned {
-    if !node.has_data && !node.is_replica && node.shard.is_none() {
+    if !node.replication.has_data && !node.replication.is_replica && node.lossless.shard.is_none() {
         Ok(())
-    } else if node.is_busy {
+    } else if node.activity.is_busy {
         Err(Next::Wait(format!("Waiting for {node}, which is saving its data or stopping")))
     } else {
-        assert!(node.slots.is_empty(), "a node with slots is never emptied");
+        assert!(node.cluster.slots.is_empty(), "a node with slots is never emptied");
         step(node, Order::Release, format!("Emptying {node}, which is in no shard"))
     }
 }
@@ -130,7 +137,7 @@ fn remove_copy<'o>(layout: &Layout<'o>, shard: &Shard<'o>) -> Planned {
             Err(Next::Wait(format!("Waiting for {node}, which is stopping")))
         }
         Some(node) => {
-            Rule::KeepSuccessor.assert(shard.nodes().all(|node| !node.is_stopping));
+            Rule::KeepSuccessor.assert(shard.nodes().all(|node| !node.activity.is_stopping));
             Rule::Healthy.assert(layout.is_whole && shard.syncing().is_none());
             Rule::AddFirst.assert(layout.kept_in(shard) > layout.shape.replicas);
             step(node, Order::Release, format!("Removing the surplus replica {node} of {primary}"))
@@ -141,16 +148,17 @@ fn remove_copy<'o>(layout: &Layout<'o>, shard: &Shard<'o>) -> Planned {
 
 /// Takes the role from a primary whose `maxmemory` is too low, for as long as it keeps its keys.
 pub(super) fn relieve_small_primaries(layout: &Layout<'_>) -> Planned {
-    for shard in layout.shards.iter().filter(|shard| shard.primary.has_raised_limit) {
+    for shard in layout.shards.iter().filter(|shard| shard.primary.memory.has_raised_limit) {
         let primary = shard.primary;
         let candidates = shard.replicas.iter().copied().filter(|node| {
-            node.is_electable
-                && !node.is_busy
+            node.replication.is_electable
+                && !node.activity.is_busy
                 && shard.is_in_sync(*node)
-                && primary.memory().fits_better_in(node.max_memory)
+                && primary.memory().fits_better_in(node.memory.max_memory)
         });
-        let largest = candidates.max_by_key(|node| (node.max_memory == 0, node.max_memory));
-        if let Some(replica) = largest.filter(|_| !primary.is_busy) {
+        let largest =
+            candidates.max_by_key(|node| (node.memory.max_memory == 0, node.memory.max_memory));
+        if let Some(replica) = largest.filter(|_| !primary.activity.is_busy) {
             return fail_over(primary, replica);
         }
     }
@@ -159,7 +167,7 @@ pub(super) fn relieve_small_primaries(layout: &Layout<'_>) -> Planned {
 
 pub(super) fn fail_over(primary: Node<'_>, replica: Node<'_>) -> Planned {
     let text = format!("Failing over from {primary} to {replica}");
-    if primary.shape.is_cluster {
+    if primary.directives.shape.is_cluster {
         step(replica, Order::cluster("FAILOVER"), text)
     } else {
         step(primary, Order::Failover(replica.address().clone()), text)
@@ -189,7 +197,7 @@ fn forget_on_members(seen: &Observation<'_>) -> Planned {
         seen.find(id).is_none() && seen.cluster.iter().all(|(node, _)| node.id != **id)
     };
     for member in seen.members() {
-        if let Some(id) = member.failed_nodes.iter().find(is_gone) {
+        if let Some(id) = member.cluster.failed_nodes.iter().find(is_gone) {
             let text = format!("Making {member} forget the cluster node {id}, which is gone");
             return step(member, Order::cluster(&format!("FORGET {id}")), text);
         }

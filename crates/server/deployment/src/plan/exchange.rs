@@ -91,7 +91,7 @@ fn partner<'l, 'o>(
 /// host would have taken `node` too.
 fn can_spare(shard: &Shard<'_>, node: Node<'_>) -> bool {
     let remaining = shard.nodes().filter(|own| *own != node).count();
-    remaining >= usize::from(shard.primary.needed_copies)
+    remaining >= usize::from(shard.primary.lossless.needed_copies)
         && (remaining > 1 || node.host() == shard.primary.host())
 }
 

@@ -10,7 +10,7 @@ use crate::rule::Rule;
 pub(crate) fn candidate<'o>(seen: &Observation<'o>) -> Option<&'o str> {
     let is_unanimous = seen.absent.is_empty() && seen.disagreement().is_none();
     let node = match is_founded(seen) {
-        _ if !is_unanimous || seen.nodes.iter().any(|node| node.is_leader) => None,
+        _ if !is_unanimous || seen.nodes.iter().any(|node| node.activity.is_leader) => None,
         true => seen.members().find(|node| node.entry.is_some()),
         false => founder(seen).ok(),
     };
@@ -23,8 +23,8 @@ fn is_founded(seen: &Observation<'_>) -> bool {
 
 /// A sentence about too few servers.
 pub(super) fn shortage(seen: &Observation<'_>) -> Option<String> {
-    let (shape, all) = (seen.own.shape, seen.declared().count());
-    let with_data = seen.declared().filter(|node| !node.is_witness_only).count();
+    let (shape, all) = (seen.own.directives.shape, seen.declared().count());
+    let with_data = seen.declared().filter(|node| !node.directives.is_witness_only).count();
     let needed = shape.data_nodes();
     let text = if with_data < needed {
         format!("{needed} servers with data ({shape}), and deployment-peers has {with_data}")
@@ -43,11 +43,11 @@ pub(super) fn found(seen: &Observation<'_>) -> Planned {
     if let Some(why) = problem.filter(|_| Rule::Unanimity.applies()) {
         return Err(Next::Problem(why));
     }
-    if let Some(node) = seen.nodes.iter().find(|node| node.is_starting) {
+    if let Some(node) = seen.nodes.iter().find(|node| node.activity.is_starting) {
         return Err(Next::Wait(format!("Waiting for {node} to start")));
     }
-    let has_data = seen.declared().any(|node| node.has_data && !node.is_member());
-    let witness = seen.members().find(|node| node.has_records && !has_data);
+    let has_data = seen.declared().any(|node| node.replication.has_data && !node.is_member());
+    let witness = seen.members().find(|node| node.as_witness.has_records && !has_data);
     if let Some(node) = witness.filter(|_| Rule::LostData.applies()) {
         return Err(Next::Problem(format!(
             "Every copy of this deployment's data is gone. Restore a server's directory. To start \
@@ -56,7 +56,7 @@ pub(super) fn found(seen: &Observation<'_>) -> Planned {
     }
     let founder = founder(seen)?;
     Rule::Unanimity.assert(seen.absent.is_empty());
-    let shards = seen.nodes.iter().filter(|node| !node.slots.is_empty()).count();
+    let shards = seen.nodes.iter().filter(|node| !node.cluster.slots.is_empty()).count();
     if founder.run == seen.own.run {
         check_cluster(seen, founder, shards)?;
     }
@@ -75,34 +75,44 @@ pub(super) fn found(seen: &Observation<'_>) -> Planned {
 /// The primary of the existing data, or else the first server.
 fn founder<'o>(seen: &Observation<'o>) -> Planned<Node<'o>> {
     let problem = |text: String| Err(Next::Problem(text));
-    let primaries = seen.declared().filter(|node| !node.is_replica && !node.is_witness_only);
+    let primaries = seen
+        .declared()
+        .filter(|node| !node.replication.is_replica && !node.directives.is_witness_only);
     let is_source =
         |node: &Node<'o>| seen.nodes.iter().any(|other| other != node && other.is_copy_of(node));
     let best = primaries.min_by_key(|node| {
-        let lowest_slot = node.slots.iter().next().unwrap_or(u16::MAX);
-        (lowest_slot, !node.is_serving, !node.has_history(), !is_source(node), !node.is_member())
+        let lowest_slot = node.cluster.slots.iter().next().unwrap_or(u16::MAX);
+        (
+            lowest_slot,
+            !node.lossless.is_serving,
+            !node.has_history(),
+            !is_source(node),
+            !node.is_member(),
+        )
     });
     let Some(founder) = best else {
         return problem("No server in deployment-peers is a primary. Add the primary".into());
     };
     let is_unrelated = |node: &&Node<'o>| {
-        if node.shape.is_cluster {
-            node.has_data && !node.is_replica && node.slots.is_empty()
+        if node.directives.shape.is_cluster {
+            node.replication.has_data
+                && !node.replication.is_replica
+                && node.cluster.slots.is_empty()
         } else {
             **node != founder && node.has_history() && !node.is_copy_of(&founder)
         }
     };
     match seen.nodes.iter().find(is_unrelated).filter(|_| Rule::OneDataset.applies()) {
-        Some(node) if node.is_replica => problem(format!(
+        Some(node) if node.replication.is_replica => problem(format!(
             "{node} is a replica, but not of {founder}. Add its primary to deployment-peers, or \
              restart it in an empty directory"
         )),
-        Some(node) if node.shape.is_cluster => problem(keys_without_slots(*node)),
+        Some(node) if node.directives.shape.is_cluster => problem(keys_without_slots(*node)),
         Some(node) => problem(format!(
             "{founder} and {node} each have their own data. Restart the one whose data is not \
              needed in an empty directory"
         )),
-        None if founder.shard.is_some() && !founder.is_serving => {
+        None if founder.lossless.shard.is_some() && !founder.lossless.is_serving => {
             problem(format!("The lossless shard of {founder} is not serving"))
         }
         None => Ok(founder),
@@ -123,9 +133,9 @@ fn check_cluster(seen: &Observation<'_>, founder: Node<'_>, shards: usize) -> Pl
     let is_foreign = |node: &&Node<'_>| **node != founder && node.has_history() && !is_known(node);
     let missing =
         seen.cluster.iter().find(|(known, _)| !seen.declared().any(|node| node.node == known.id));
-    let declared = seen.own.shape.shards;
+    let declared = seen.own.directives.shape.shards;
     Err(Next::Problem(match (seen.nodes.iter().find(is_foreign), missing) {
-        _ if !founder.shape.is_cluster => return Ok(()),
+        _ if !founder.directives.shape.is_cluster => return Ok(()),
         (Some(node), _) => format!(
             "{founder} and {node} are in different clusters. Restart one of them in an empty \
              directory"
@@ -144,9 +154,9 @@ fn check_cluster(seen: &Observation<'_>, founder: Node<'_>, shards: usize) -> Pl
 }
 
 pub(super) fn admit(seen: &Observation<'_>) -> Planned {
-    let is_waiting = |node: &&Node<'_>| !node.is_member() && !node.is_starting;
+    let is_waiting = |node: &&Node<'_>| !node.is_member() && !node.activity.is_starting;
     let may_join = |node: &&Node<'_>| {
-        node.shape.is_cluster == seen.own.shape.is_cluster
+        node.directives.shape.is_cluster == seen.own.directives.shape.is_cluster
             && (node.entry.is_some() || node.has_history())
     };
     let node = seen.nodes.iter().filter(is_waiting).find(may_join);
@@ -158,10 +168,10 @@ pub(super) fn admit(seen: &Observation<'_>) -> Planned {
     }
     // Without a majority of members, the change would in turn wait for the new ones.
     let members = seen.nodes.iter().filter(|node| node.is_member()).count();
-    if seen.own.is_sharing_users && 2 * members > seen.nodes.len() + seen.absent.len() {
+    if seen.own.shared.is_sharing_users && 2 * members > seen.nodes.len() + seen.absent.len() {
         return Err(Next::Wait(format!("Sharing the users, which {node} needs")));
     }
-    let balanced_for = seen.own.balanced_for;
+    let balanced_for = seen.own.cluster.balanced_for;
     let order = Order::Join { deployment, is_founder: false, balanced_for, witnesses };
     step(*node, order, format!("Admitting {node}"))
 }

@@ -44,15 +44,19 @@ impl<'o> Shard<'o> {
 
     pub(super) fn is_in_sync(&self, node: Node<'_>) -> bool {
         match self.stage {
-            _ if node == self.primary => self.stage == Stage::New || node.is_serving,
-            Stage::New => node.is_linked,
-            _ => node.is_linked && node.is_in_sync && self.primary.copies.contains(&node.node),
+            _ if node == self.primary => self.stage == Stage::New || node.lossless.is_serving,
+            Stage::New => node.replication.is_linked,
+            _ => {
+                node.replication.is_linked
+                    && node.lossless.is_in_sync
+                    && self.primary.lossless.copies.contains(&node.node)
+            }
         }
     }
 
     /// A server that is about to exit. It may count on each of the other copies.
     pub(super) fn stopping(&self) -> Option<Node<'o>> {
-        self.nodes().find(|node| node.is_stopping && Rule::KeepSuccessor.applies())
+        self.nodes().find(|node| node.activity.is_stopping && Rule::KeepSuccessor.applies())
     }
 
     /// A server that is not in sync yet.
@@ -66,26 +70,30 @@ pub(super) fn crowding<'o>(
     node: Node<'_>,
     others: impl Iterator<Item = Node<'o>> + Clone,
 ) -> (usize, usize) {
-    let in_zone = others.clone().filter(|other| other.zone == node.zone).count();
+    let in_zone =
+        others.clone().filter(|other| other.directives.zone == node.directives.zone).count();
     (in_zone, others.filter(|other| other.host() == node.host()).count())
 }
 
 impl<'o> Layout<'o> {
     pub(super) fn new(seen: &Observation<'o>) -> Self {
-        let shape = seen.declared().fold(seen.own.shape, |shape, node| Shape {
-            shards: shape.shards.max(node.shape.shards),
-            replicas: shape.replicas.max(node.shape.replicas),
+        let shape = seen.declared().fold(seen.own.directives.shape, |shape, node| Shape {
+            shards: shape.shards.max(node.directives.shape.shards),
+            replicas: shape.replicas.max(node.directives.shape.replicas),
             ..shape
         });
         let (shards, free) = (Vec::new(), Vec::new());
         let mut layout = Layout { shape, shards, free, kept: kept(seen, shape), is_whole: false };
         if shape.is_cluster {
             layout.add_cluster(seen);
-        } else if let Some(primary) =
-            seen.members().filter(|node| node.is_serving).max_by_key(|node| node.term)
+        } else if let Some(primary) = seen
+            .members()
+            .filter(|node| node.lossless.is_serving)
+            .max_by_key(|node| node.lossless.term)
         {
             let others = seen.members().filter(|node| *node != primary);
-            let (replicas, free) = others.partition(|node| node.is_replica || node.shard.is_some());
+            let (replicas, free) = others
+                .partition(|node| node.replication.is_replica || node.lossless.shard.is_some());
             (layout.free, layout.is_whole) = (free, true);
             layout.shards.push(Shard { primary, replicas, stage: Stage::Regular });
         }
@@ -97,18 +105,21 @@ impl<'o> Layout<'o> {
             |of: Node<'o>| seen.members().filter(move |node| is_replica_of(seen, *node, of));
         let shard =
             |primary, stage| Shard { primary, replicas: replicas(primary).collect(), stage };
-        let owners = seen.members().filter(|node| node.is_serving && !node.slots.is_empty());
+        let owners = seen
+            .members()
+            .filter(|node| node.lossless.is_serving && !node.cluster.slots.is_empty());
         self.shards = owners.map(|primary| shard(primary, Stage::Regular)).collect();
-        let served: usize = self.shards.iter().map(|shard| shard.primary.slots.len()).sum();
+        let served: usize = self.shards.iter().map(|shard| shard.primary.cluster.slots.len()).sum();
         self.is_whole = served == SLOTS;
         let may_scale = self.is_whole && seen.disagreement().is_none();
         while may_scale && self.shards.len() < self.shape.shards {
-            let is_unused = |node: &Node<'o>| !node.is_replica && self.shard_of(*node).is_none();
+            let is_unused =
+                |node: &Node<'o>| !node.replication.is_replica && self.shard_of(*node).is_none();
             let candidates = self.kept.iter().copied().filter(is_unused);
             let primaries = self.shards.iter().map(|shard| shard.primary);
             let best = candidates.min_by_key(|node| {
                 (
-                    !node.is_busy,
+                    !node.activity.is_busy,
                     Reverse(replicas(*node).count()),
                     crowding(*node, primaries.clone()),
                 )
@@ -120,11 +131,13 @@ impl<'o> Layout<'o> {
             self.mark_surplus_shards();
         }
         let is_free = |node: &Node<'o>| {
-            let is_empty = !node.has_data && !node.is_replica && node.shard.is_none();
+            let is_empty = !node.replication.has_data
+                && !node.replication.is_replica
+                && node.lossless.shard.is_none();
             self.shard_of(*node).is_none()
-                && node.slots.is_empty()
+                && node.cluster.slots.is_empty()
                 && (self.is_whole || is_empty || !Rule::ServedSlots.applies())
-                && !node.is_busy
+                && !node.activity.is_busy
                 && replicas(*node).next().is_none()
         };
         self.free = seen.members().filter(is_free).collect();
@@ -132,13 +145,17 @@ impl<'o> Layout<'o> {
 
     /// Prefers a shard that has begun to drain, and then one whose servers are leaving anyway.
     fn mark_surplus_shards(&mut self) {
-        let largest = self.shards.iter().map(|shard| shard.primary.slots.len()).max().unwrap_or(0);
+        let largest =
+            self.shards.iter().map(|shard| shard.primary.cluster.slots.len()).max().unwrap_or(0);
         for _ in self.shape.shards..self.shards.len() {
             let regular =
                 self.shards.iter().enumerate().filter(|(_, shard)| shard.stage == Stage::Regular);
             let surplus = regular.rev().min_by_key(|(_, shard)| {
-                let has_begun = shard.primary.slots.len() * 100 < largest * 97;
-                (if has_begun { shard.primary.slots.len() } else { SLOTS }, self.kept_in(shard))
+                let has_begun = shard.primary.cluster.slots.len() * 100 < largest * 97;
+                (
+                    if has_begun { shard.primary.cluster.slots.len() } else { SLOTS },
+                    self.kept_in(shard),
+                )
             });
             if let Some((index, _)) = surplus {
                 self.shards[index].stage = Stage::Draining;
@@ -170,7 +187,7 @@ impl<'o> Layout<'o> {
 
     /// A sentence about keys that are not served.
     pub(super) fn outage(&self, seen: &Observation<'_>) -> Option<String> {
-        let text = match seen.members().find(|node| node.is_lost) {
+        let text = match seen.members().find(|node| node.lossless.is_lost) {
             Some(node) => format!(
                 "No in-sync copy of the shard of {node} is left among the running servers. Start \
                  any others, or run holdfast lossless recover"
@@ -200,19 +217,21 @@ fn removed_servers(seen: &Observation<'_>) -> Option<String> {
 
 /// After a failover, the lossless shard shows this before a server has heard of its new primary.
 fn is_replica_of(seen: &Observation<'_>, node: Node<'_>, primary: Node<'_>) -> bool {
-    let is_in_shard = |server: Node<'_>| server.shard.is_some() && server.shard == primary.shard;
-    match &node.primary {
+    let is_in_shard = |server: Node<'_>| {
+        server.lossless.shard.is_some() && server.lossless.shard == primary.lossless.shard
+    };
+    match &node.replication.primary {
         Some(id) if *id == primary.node => true,
-        _ if !is_in_shard(node) || !primary.is_serving || node == primary => false,
+        _ if !is_in_shard(node) || !primary.lossless.is_serving || node == primary => false,
         Some(id) => seen.find(id).is_none_or(is_in_shard),
-        None => !node.is_serving && !node.slots.is_empty(),
+        None => !node.lossless.is_serving && !node.cluster.slots.is_empty(),
     }
 }
 
 /// A missing peer keeps its place for `deployment-replace-after`.
 fn kept<'o>(seen: &Observation<'o>, shape: Shape) -> Vec<Node<'o>> {
     let awaited = seen.absent.iter().filter(|peer| peer.duration < seen.declaration.replace_after);
-    let present = seen.declared().filter(|node| !node.is_witness_only);
+    let present = seen.declared().filter(|node| !node.directives.is_witness_only);
     let mut places: Vec<_> = awaited.map(|absent| (absent.rank(), None)).collect();
     places.extend(present.map(|node| (node.rank(), Some(node))));
     places.sort_by_key(|(rank, _)| *rank);

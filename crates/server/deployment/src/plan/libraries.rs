@@ -10,13 +10,17 @@ use crate::order::Order;
 /// The shard with the most libraries sends all of them. That deletes none, and each step leaves
 /// fewer differences.
 pub(super) fn reconcile(seen: &Observation<'_>) -> Planned {
-    let owners = seen.nodes.iter().filter(|node| node.is_serving && !node.slots.is_empty());
-    let Some(source) = owners.clone().max_by_key(|node| (node.library_count, &node.report.node))
+    let owners =
+        seen.nodes.iter().filter(|node| node.lossless.is_serving && !node.cluster.slots.is_empty());
+    let Some(source) =
+        owners.clone().max_by_key(|node| (node.functions.library_count, &node.report.node))
     else {
         return Ok(());
     };
-    if owners.clone().all(|node| node.has_settled_libraries)
-        && owners.clone().any(|node| node.library_digest != source.library_digest)
+    if owners.clone().all(|node| node.functions.has_settled_libraries)
+        && owners
+            .clone()
+            .any(|node| node.functions.library_digest != source.functions.library_digest)
     {
         let text = format!("The shards' function libraries differ. Sharing those of {source}");
         return step(*source, Order::ShareLibraries, text);

@@ -17,11 +17,14 @@ const THRESHOLD: f32 = 1.0;
 
 /// Gives a new cluster its slots, in ascending order.
 pub(super) fn assign<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
-    let owners = seen.members().filter(|node| !node.slots.is_empty());
-    let first =
-        owners.clone().filter_map(|node| Some(usize::from(node.slots.runs().last()?.1) + 1)).max();
+    let owners = seen.members().filter(|node| !node.cluster.slots.is_empty());
+    let first = owners
+        .clone()
+        .filter_map(|node| Some(usize::from(node.cluster.slots.runs().last()?.1) + 1))
+        .max();
     let first = first.unwrap_or(0);
-    let is_new = seen.members().all(|node| node.balanced_for == 0 && !node.is_replica);
+    let is_new =
+        seen.members().all(|node| node.cluster.balanced_for == 0 && !node.replication.is_replica);
     if !layout.shape.is_cluster || !is_new || first == SLOTS {
         return Ok(());
     }
@@ -32,7 +35,8 @@ pub(super) fn assign<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned
         return Ok(());
     }
     // The new shards would be empty, and would replace the server that has the data.
-    let with_keys = seen.members().find(|node| node.has_data && node.slots.is_empty());
+    let with_keys =
+        seen.members().find(|node| node.replication.has_data && node.cluster.slots.is_empty());
     if let Some(node) = with_keys.filter(|_| Rule::StrayKeys.applies()) {
         return Err(Next::Problem(founding::keys_without_slots(node)));
     }
@@ -49,7 +53,8 @@ pub(super) fn assign<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned
 /// Moves slots after the number of shards has changed. Other imbalances are the operator's.
 pub(super) fn scale<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
     let Layout { shape, shards, .. } = layout;
-    let outdated = seen.members().find(|node| usize::from(node.balanced_for) != shape.shards);
+    let outdated =
+        seen.members().find(|node| usize::from(node.cluster.balanced_for) != shape.shards);
     let is_changing = shards.iter().any(|shard| shard.stage != Stage::Regular);
     if !shape.is_cluster || outdated.is_none() && !is_changing {
         return Ok(());
@@ -71,7 +76,8 @@ pub(super) fn scale<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned 
 /// record of that, the shard that replaces it would look complete after its first migration.
 fn record_missing_shard(seen: &Observation<'_>, layout: &Layout<'_>) -> Planned {
     let owners = layout.shards.iter().filter(|shard| shard.stage != Stage::New).count();
-    let unaware = seen.members().find(|node| usize::from(node.balanced_for) == layout.shape.shards);
+    let unaware =
+        seen.members().find(|node| usize::from(node.cluster.balanced_for) == layout.shape.shards);
     let Some(node) = unaware.filter(|_| (1..layout.shape.shards).contains(&owners)) else {
         return Ok(());
     };
@@ -91,7 +97,7 @@ fn migrate(layout: &Layout<'_>) -> Planned {
     let (Some(from), Some(to)) = (find(&transfer.from.id), find(&transfer.to.id)) else {
         return Ok(());
     };
-    if to.slots.is_empty() && to.has_data {
+    if to.cluster.slots.is_empty() && to.replication.has_data {
         return copies::clear(to);
     }
     check_room(from, to, transfer.slots.len())?;
@@ -110,9 +116,13 @@ fn migrate(layout: &Layout<'_>) -> Planned {
 /// Holds back slots whose keys would make their new shard evict keys or reject writes. A cache that
 /// evicts keys anyway is always full, and could otherwise never be scaled.
 fn check_room(from: Node<'_>, to: Node<'_>, slots: usize) -> Planned {
-    let incoming = from.used_memory / from.slots.len().max(1) as u64 * slots as u64;
-    let needed = to.used_memory.saturating_add(incoming);
-    if to.max_memory == 0 || needed <= to.max_memory || from.has_evicted || to.has_evicted {
+    let incoming = from.memory.used_memory / from.cluster.slots.len().max(1) as u64 * slots as u64;
+    let needed = to.memory.used_memory.saturating_add(incoming);
+    if to.memory.max_memory == 0
+        || needed <= to.memory.max_memory
+        || from.memory.has_evicted
+        || to.memory.has_evicted
+    {
         return Ok(());
     }
     Err(Next::Problem(format!(
@@ -126,7 +136,7 @@ fn check_room(from: Node<'_>, to: Node<'_>, slots: usize) -> Planned {
 pub(super) fn spread_primaries<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
     let eligible = layout.shards.iter().flat_map(Shard::nodes).filter(|node| layout.keeps(*node));
     let zones: BTreeMap<_, _> =
-        eligible.map(|node| (node.node.clone(), node.zone.clone())).collect();
+        eligible.map(|node| (node.node.clone(), node.directives.zone.clone())).collect();
     let topology = topology(&layout.shards);
     let failovers = planner::primaries::plan(&topology, &zones);
     let first = failovers
@@ -141,8 +151,8 @@ fn topology(shards: &[Shard<'_>]) -> Topology {
             id: node.node.clone(),
             host: node.host().into(),
             flags: (!node.may_succeed(primary)).then(|| "nofailover".into()).into_iter().collect(),
-            primary: node.primary.clone(),
-            slots: node.slots.clone(),
+            primary: node.replication.primary.clone(),
+            slots: node.cluster.slots.clone(),
             ..planner::Node::default()
         },
         view: String::new(),

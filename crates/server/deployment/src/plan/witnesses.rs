@@ -14,9 +14,11 @@ pub(super) const PATIENCE: Span = Span::secs(10);
 
 /// The witnesses of the manager's shard, or else of any.
 pub(super) fn current<'o>(seen: &Observation<'o>) -> &'o [WitnessRef] {
-    let named = seen.members().filter(|node| !node.witnesses.is_empty());
-    let best = named.min_by_key(|node| (!node.is_leader, !node.is_serving, node.shard.is_none()));
-    best.map_or(&[], |node| &node.report.witnesses)
+    let named = seen.members().filter(|node| !node.lossless.witnesses.is_empty());
+    let best = named.min_by_key(|node| {
+        (!node.activity.is_leader, !node.lossless.is_serving, node.lossless.shard.is_none())
+    });
+    best.map_or(&[], |node| &node.report.lossless.witnesses)
 }
 
 /// The witnesses that a new member uses if it founds a shard. A list needs three different
@@ -36,7 +38,7 @@ pub(super) fn for_new_member(seen: &Observation<'_>) -> Vec<Address> {
 fn is_witness(node: Node<'_>, witness: &WitnessRef) -> bool {
     match witness.id {
         WitnessId(0) => *node.address() == witness.address,
-        id => node.witness == Some(id),
+        id => node.as_witness.witness == Some(id),
     }
 }
 
@@ -60,10 +62,10 @@ pub(super) fn choose<'o>(
     layout: &Layout<'o>,
     current: &[WitnessRef],
 ) -> Vec<Node<'o>> {
-    let mut rest: Vec<Node<'o>> = nodes.filter(|node| node.witness.is_some()).collect();
+    let mut rest: Vec<Node<'o>> = nodes.filter(|node| node.as_witness.witness.is_some()).collect();
     let hosts = rest.iter().map(Node::host).collect::<BTreeSet<_>>().len();
     // A spare may be about to be removed by scaling in, which begins with the last.
-    let is_spare = |node: Node<'o>| !layout.keeps(node) && !node.is_witness_only;
+    let is_spare = |node: Node<'o>| !layout.keeps(node) && !node.directives.is_witness_only;
     let staying = rest.iter().filter(|node| !is_spare(**node)).count();
     let mut chosen = Vec::new();
     while chosen.len() < if hosts.min(staying) >= 5 { 5 } else { 3 } {
@@ -72,7 +74,13 @@ pub(super) fn choose<'o>(
             let is_new = !current.iter().any(|witness| is_witness(*node, witness));
             let spare_rank = is_spare(*node).then(|| node.rank());
             // A rolling update may stop another witness while such a spare is being removed.
-            (spare_rank.filter(|_| node.expects_removal), in_zone, on_host, spare_rank, is_new)
+            (
+                spare_rank.filter(|_| node.activity.expects_removal),
+                in_zone,
+                on_host,
+                spare_rank,
+                is_new,
+            )
         });
         let Some((index, _)) = best else { break };
         chosen.push(rest.remove(index));
@@ -81,7 +89,8 @@ pub(super) fn choose<'o>(
 }
 
 fn best<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Vec<Node<'o>> {
-    let candidates = seen.members().filter(|node| node.entry.is_some() && !node.is_stopping);
+    let candidates =
+        seen.members().filter(|node| node.entry.is_some() && !node.activity.is_stopping);
     choose(candidates, layout, current(seen))
 }
 
@@ -90,8 +99,8 @@ fn best<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Vec<Node<'o>> {
 pub(super) fn repair<'o>(seen: &Observation<'o>, layout: &Layout<'o>, patience: Span) -> Planned {
     let find = |witness| seen.members().find(|node| is_witness(*node, witness));
     let is_expected = seen.absent.iter().any(|absent| absent.duration < patience)
-        || patience > Span(0) && seen.nodes.iter().any(|node| node.witness.is_none());
-    if current(seen).iter().filter_map(find).any(|node| node.is_retained) {
+        || patience > Span(0) && seen.nodes.iter().any(|node| node.as_witness.witness.is_none());
+    if current(seen).iter().filter_map(find).any(|node| node.activity.is_retained) {
         let staying = best(seen, layout);
         if staying.len() >= 3 || current(seen).iter().all(|witness| find(witness).is_some()) {
             return apply(seen, &staying);
@@ -111,8 +120,8 @@ pub(super) fn repair<'o>(seen: &Observation<'o>, layout: &Layout<'o>, patience: 
 
 /// Names a witness that waits to stop in vain.
 pub(super) fn check_successors(seen: &Observation<'_>) -> Planned {
-    let staying = seen.members().filter(|node| !node.is_stopping).count();
-    match seen.members().find(|node| node.is_retained).filter(|_| staying < 3) {
+    let staying = seen.members().filter(|node| !node.activity.is_stopping).count();
+    match seen.members().find(|node| node.activity.is_retained).filter(|_| staying < 3) {
         Some(node) => Err(Next::Problem(format!(
             "{node} waits to stop, but fewer than three servers remain as witnesses. Add a server"
         ))),
@@ -129,19 +138,23 @@ pub(super) fn spread<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned
 fn apply(seen: &Observation<'_>, witnesses: &[Node<'_>]) -> Planned {
     let has_them = |node: &Node<'_>| {
         let is_named = |chosen: &Node<'_>| {
-            node.witnesses
+            node.lossless
+                .witnesses
                 .iter()
                 .any(|named| is_witness(*chosen, named) && named.address == *chosen.address())
         };
-        node.witnesses.len() == witnesses.len() && witnesses.iter().all(is_named)
+        node.lossless.witnesses.len() == witnesses.len() && witnesses.iter().all(is_named)
     };
     // A cluster node without a shard needs them for the day that it gets a slot.
-    let decides =
-        |node: &Node<'_>| node.is_serving || node.shard.is_none() && node.shape.is_cluster;
-    let outdated =
-        seen.members().filter(|node| decides(node) && !node.is_starting && !has_them(node));
-    match outdated.min_by_key(|node| !node.is_leader) {
-        Some(node) if witnesses.len() >= 3 && !node.is_changing_witnesses => {
+    let decides = |node: &Node<'_>| {
+        node.lossless.is_serving
+            || node.lossless.shard.is_none() && node.directives.shape.is_cluster
+    };
+    let outdated = seen
+        .members()
+        .filter(|node| decides(node) && !node.activity.is_starting && !has_them(node));
+    match outdated.min_by_key(|node| !node.activity.is_leader) {
+        Some(node) if witnesses.len() >= 3 && !node.lossless.is_changing_witnesses => {
             let names: Vec<String> = witnesses.iter().map(Node::to_string).collect();
             let order =
                 Order::Witnesses(witnesses.iter().map(|node| node.address().clone()).collect());

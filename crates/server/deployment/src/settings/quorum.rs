@@ -33,7 +33,7 @@ pub struct Quorum<'q> {
 /// Whether the cluster may have given up the copy's shard, according to a witness. Nothing replaces
 /// the witnesses of such a shard, so they would be current forever.
 fn is_given_up(copy: &Report, witness: &Report) -> bool {
-    copy.shard.is_some_and(|shard| witness.slotless_shards.contains(&shard))
+    copy.lossless.shard.is_some_and(|shard| witness.as_witness.slotless_shards.contains(&shard))
         && Rule::ShardWithSlots.applies()
 }
 
@@ -51,7 +51,9 @@ impl<'q> Quorum<'q> {
             members.chain([(own, now)]).map(|seen| (seen.0.node.as_str(), seen)).collect();
         let silent_nodes = cluster.iter().filter(|node| !answering.contains_key(node.id.as_str()));
         let has_replica = |node: &ClusterNode| {
-            answering.values().any(|(member, _)| member.primary.as_ref() == Some(&node.id))
+            answering
+                .values()
+                .any(|(member, _)| member.replication.primary.as_ref() == Some(&node.id))
         };
         let lacks_shard = silent_nodes.clone().any(|node| node.has_slots && !has_replica(node));
         let silent = absent.map(|absent| absent.max(silent_nodes.count()));
@@ -65,26 +67,30 @@ impl<'q> Quorum<'q> {
 
     /// Whether there may be a member that does not answer.
     pub fn has_silent_member(&self) -> bool {
-        let answers =
-            |witness: &WitnessRef| self.members().any(|member| member.witness == Some(witness.id));
-        let mut pollers = self.members().flat_map(|member| &member.pollers);
+        let answers = |witness: &WitnessRef| {
+            self.members().any(|member| member.as_witness.witness == Some(witness.id))
+        };
+        let mut pollers = self.members().flat_map(|member| &member.shared.pollers);
         let has_unlisted = pollers.any(|id| {
             !self.answering.contains_key(id.as_str())
                 && self.members().all(|member| member.run != *id)
         });
-        let knows_more = |member: &Report| usize::from(member.known_nodes) > self.answering.len();
+        let knows_more =
+            |member: &Report| usize::from(member.cluster.known_nodes) > self.answering.len();
         has_unlisted
-            || self.members().any(|member| member.has_silent_replica || knows_more(member))
+            || self.members().any(|member| member.shared.has_silent_replica || knows_more(member))
             || self.silent != Some(0)
             || !self.shards().all(|witnesses| witnesses.iter().all(answers))
     }
 
     /// The witnesses of each shard, according to its member with the latest record.
     fn shards(&self) -> impl Iterator<Item = &'q [WitnessRef]> {
-        let mut copies: Vec<&Report> = self.members().filter(|copy| copy.shard.is_some()).collect();
-        copies.sort_by_key(|copy| (copy.term, copy.is_serving));
-        let latest: BTreeMap<_, _> = copies.into_iter().map(|copy| (copy.shard, copy)).collect();
-        latest.into_values().map(|copy| &copy.witnesses[..])
+        let mut copies: Vec<&Report> =
+            self.members().filter(|copy| copy.lossless.shard.is_some()).collect();
+        copies.sort_by_key(|copy| (copy.lossless.term, copy.lossless.is_serving));
+        let latest: BTreeMap<_, _> =
+            copies.into_iter().map(|copy| (copy.lossless.shard, copy)).collect();
+        latest.into_values().map(|copy| &copy.lossless.witnesses[..])
     }
 
     /// Since when a majority of `total` servers has been known to agree.
@@ -105,7 +111,7 @@ impl<'q> Quorum<'q> {
         agrees: impl Fn(&Report) -> bool,
     ) -> Option<Instant> {
         let is_witness =
-            |member: &Report| witnesses.iter().any(|one| Some(one.id) == member.witness);
+            |member: &Report| witnesses.iter().any(|one| Some(one.id) == member.as_witness.witness);
         self.majority(witnesses.len(), |member| is_witness(member) && agrees(member))
     }
 
@@ -116,21 +122,22 @@ impl<'q> Quorum<'q> {
         }
         let agrees = |member: &Report| {
             // The caller has later knowledge of this server than its report has.
-            let is_reliable = !member.may_be_superseded || member.node == self.own.node;
-            is_reliable && self.own.settings.covers(member.settings)
+            let is_reliable = !member.shared.may_be_superseded || member.node == self.own.node;
+            is_reliable && self.own.shared.settings.covers(member.shared.settings)
         };
         if !self.members().any(Report::is_established) {
             // A server that is starting may not have read its witness file.
-            return self.majority_of_members(|member| !member.is_starting && agrees(member));
+            return self
+                .majority_of_members(|member| !member.activity.is_starting && agrees(member));
         }
         let by_witnesses = self.members().filter_map(|copy| {
             let confirms = |witness: &Report| agrees(witness) && !is_given_up(copy, witness);
-            self.majority_of(&copy.current_witnesses, confirms)
+            self.majority_of(&copy.lossless.current_witnesses, confirms)
         });
         // The witnesses of an adopted shard need not be members. Its lease proves that a primary
         // has not been replaced.
         let serves = |copy: &Report| {
-            copy.is_serving && !self.members().any(|witness| is_given_up(copy, witness))
+            copy.lossless.is_serving && !self.members().any(|witness| is_given_up(copy, witness))
         };
         let is_current = self.members().any(serves) || !Rule::CurrentWitnesses.applies();
         let by_members = self
@@ -144,14 +151,15 @@ impl<'q> Quorum<'q> {
     /// # Errors
     /// What is missing.
     pub(crate) fn check_agreement(&self, stamp: Stamp) -> Result<(), String> {
-        if let Some(member) = self.members().find(|member| member.settings != stamp) {
+        if let Some(member) = self.members().find(|member| member.shared.settings != stamp) {
             let name = member.address.as_ref().map_or(member.node.clone(), ToString::to_string);
             return Err(format!(
                 "{name} does not take it. The servers need the permission deployment|merge"
             ));
         }
-        let has_saved =
-            |member: &Report| member.saved_settings == stamp || !Rule::SavedByMajority.applies();
+        let has_saved = |member: &Report| {
+            member.shared.saved_settings == stamp || !Rule::SavedByMajority.applies()
+        };
         if self.majority_of_members(has_saved).is_none() {
             Err("no majority of the servers answers and can write to its disk".into())
         } else if self.lacks_shard {

@@ -2,6 +2,7 @@
 
 use super::quorum::{Quorum, TRUST_TIME};
 use super::*;
+use crate::report;
 use crate::report::Report;
 use crate::rule::{REMOVED, Rule};
 use lossless::{DeploymentId, ShardId, WitnessId, WitnessRef};
@@ -51,8 +52,11 @@ impl Servers {
         Report {
             node: number.to_string(),
             deployment: Some(DeploymentId(1)),
-            settings: self.applied[number].stamp(),
-            saved_settings: self.saved[number].stamp(),
+            shared: report::Shared {
+                settings: self.applied[number].stamp(),
+                saved_settings: self.saved[number].stamp(),
+                ..Default::default()
+            },
             ..Report::default()
         }
     }
@@ -143,11 +147,11 @@ fn a_shard_that_a_witness_knows_to_have_no_slots_verifies_no_users() {
         needs(Rule::ShardWithSlots, |servers| {
             let mut reports = copies(servers);
             let witnesses = ["0@a:1", "1@b:1", "2@c:1"].into_iter().filter_map(WitnessRef::parse);
-            reports[0].current_witnesses = witnesses.filter(|_| !is_serving).collect();
-            reports[0].is_serving = is_serving;
-            reports[1].slotless_shards = vec![ShardId(2)];
+            reports[0].lossless.current_witnesses = witnesses.filter(|_| !is_serving).collect();
+            reports[0].lossless.is_serving = is_serving;
+            reports[1].as_witness.slotless_shards = vec![ShardId(2)];
             assert!(servers.quorum(&reports).verified_at().is_some());
-            reports[1].slotless_shards.push(ShardId(1));
+            reports[1].as_witness.slotless_shards.push(ShardId(1));
             servers.quorum(&reports).verified_at().is_none()
         });
     }
@@ -156,8 +160,11 @@ fn a_shard_that_a_witness_knows_to_have_no_slots_verifies_no_users() {
 /// The reports of two servers that are copies and witnesses.
 fn copies(servers: &Servers) -> [Report; 2] {
     [0, 1].map(|number| Report {
-        shard: Some(ShardId(1)),
-        witness: Some(WitnessId(number as u64)),
+        lossless: report::Lossless { shard: Some(ShardId(1)), ..Default::default() },
+        as_witness: report::AsWitness {
+            witness: Some(WitnessId(number as u64)),
+            ..Default::default()
+        },
         ..servers.report(number)
     })
 }
@@ -171,8 +178,9 @@ fn users_are_verified_by_the_current_witnesses_or_together_with_a_serving_primar
         ("1@b:1 3@d:1 4@e:1", false, false),
         ("1@b:1 3@d:1 4@e:1", true, true),
     ] {
-        reports[1].current_witnesses = witnesses.split(' ').filter_map(WitnessRef::parse).collect();
-        reports[1].is_serving = is_serving;
+        reports[1].lossless.current_witnesses =
+            witnesses.split(' ').filter_map(WitnessRef::parse).collect();
+        reports[1].lossless.is_serving = is_serving;
         assert_eq!(servers.quorum(&reports).verified_at().is_some(), is_verified, "{witnesses}");
     }
 }
@@ -181,7 +189,14 @@ fn users_are_verified_by_the_current_witnesses_or_together_with_a_serving_primar
 fn a_majority_of_spares_verifies_its_users_only_if_none_can_be_a_witness() {
     let servers = Servers::default();
     for (has_records, is_starting) in [(false, false), (true, false), (false, true)] {
-        let reports = [servers.report(0), Report { has_records, is_starting, ..servers.report(1) }];
+        let reports = [
+            servers.report(0),
+            Report {
+                as_witness: report::AsWitness { has_records, ..Default::default() },
+                activity: report::Activity { is_starting, ..Default::default() },
+                ..servers.report(1)
+            },
+        ];
         assert_eq!(servers.quorum(&reports).verified_at().is_none(), has_records || is_starting);
     }
 }
@@ -192,7 +207,7 @@ fn a_running_server_that_is_no_longer_a_peer_counts_as_silent() {
     let mut reports = [0, 1, 2].map(|number| servers.report(number));
     reports[2].run = "run".into();
     for (poller, is_silent) in [("2", false), ("run", false), ("3", true)] {
-        reports[1].pollers = vec![poller.into()];
+        reports[1].shared.pollers = vec![poller.into()];
         assert_eq!(servers.quorum(&reports).has_silent_member(), is_silent);
     }
 }
@@ -201,7 +216,7 @@ fn a_running_server_that_is_no_longer_a_peer_counts_as_silent() {
 fn a_removed_replica_counts_as_silent_while_it_is_connected() {
     let servers = Servers::default();
     let mut reports = [0, 1, 2].map(|number| servers.report(number));
-    reports[1].has_silent_replica = true;
+    reports[1].shared.has_silent_replica = true;
     assert!(servers.quorum(&reports).has_silent_member());
 }
 
@@ -210,7 +225,7 @@ fn a_forgotten_node_counts_as_silent_while_a_member_knows_it() {
     let servers = Servers::default();
     let mut reports = [0, 1, 2].map(|number| servers.report(number));
     for (known_nodes, is_silent) in [(3, false), (4, true)] {
-        reports[1].known_nodes = known_nodes;
+        reports[1].cluster.known_nodes = known_nodes;
         assert_eq!(servers.quorum(&reports).has_silent_member(), is_silent);
     }
 }

@@ -150,7 +150,9 @@ impl Node {
                 let nonce = self.random.number();
                 self.libraries.share_all(&self.data.keyspace.functions, nonce, now.mono)
             }
-            Order::Takeover if !self.own_report(now).is_lost => Err("ERR This shard is not lost"),
+            Order::Takeover if !self.own_report(now).lossless.is_lost => {
+                Err("ERR This shard is not lost")
+            }
             Order::Takeover => {
                 self.lossless.stand(Motive::Takeover { is_forced: true }, now.mono);
                 return self.await_witnesses(

@@ -88,7 +88,8 @@ impl Node {
                 }
             },
             (_, Some(primary)) => {
-                let replicas = self.peer_reports().filter(|(_, report)| report.is_replica);
+                let replicas =
+                    self.peer_reports().filter(|(_, report)| report.replication.is_replica);
                 write_all(
                     replicas.map(|(at, report)| replica_fields(at, report, primary)).collect(),
                     &mut reply,
@@ -118,10 +119,13 @@ impl Node {
         let witnesses = self.config.lossless.addresses().len();
         all.extend([
             ("role-reported", "master".into()),
-            ("config-epoch", own.map_or(0, |report| report.term).to_string()),
+            ("config-epoch", own.map_or(0, |report| report.lossless.term).to_string()),
             (
                 "num-slaves",
-                self.peer_reports().filter(|(_, report)| report.is_replica).count().to_string(),
+                self.peer_reports()
+                    .filter(|(_, report)| report.replication.is_replica)
+                    .count()
+                    .to_string(),
             ),
             (
                 "num-other-sentinels",
@@ -152,14 +156,14 @@ fn fields(name: String, address: &Address, run_id: &str, flags: &str) -> Fields 
 
 fn replica_fields(address: &Address, report: &Report, primary: &Address) -> Fields {
     // Clients that read from replicas skip one that is down.
-    let flags = if report.is_linked { "slave" } else { "s_down,slave" };
+    let flags = if report.replication.is_linked { "slave" } else { "s_down,slave" };
     let mut all = fields(address.to_string(), address, &report.run, flags);
     all.extend([
         ("role-reported", "slave".into()),
-        ("master-link-status", if report.is_linked { "ok" } else { "err" }.into()),
+        ("master-link-status", if report.replication.is_linked { "ok" } else { "err" }.into()),
         ("master-host", primary.host().into()),
         ("master-port", primary.port().to_string()),
-        ("slave-repl-offset", report.offset.to_string()),
+        ("slave-repl-offset", report.replication.offset.to_string()),
     ]);
     all
 }

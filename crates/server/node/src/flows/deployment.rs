@@ -42,7 +42,10 @@ impl Node {
         }
         let is_primary = |peer: &&Report| {
             let has_same_name = peer.name == self.config.deployment.name;
-            has_same_name && peer.has_data && !peer.is_replica && peer.slots.is_empty()
+            has_same_name
+                && peer.replication.has_data
+                && !peer.replication.is_replica
+                && peer.cluster.slots.is_empty()
         };
         let peers = self.manager.reports().map(|(_, report)| report).filter(is_primary);
         // An empty primary counts itself, because its clients would give it data.
@@ -172,18 +175,20 @@ impl Node {
 
     /// Decides whether a server that has not joined goes on serving what it has.
     fn update_placement(&mut self, own: &Report) {
-        if self.is_member() || own.is_starting {
+        if self.is_member() || own.activity.is_starting {
             return;
         }
         // The server polls itself too, and that report may be from before LOSSLESS FORGET.
         let is_serving_member = |peer: &Report| {
             peer.deployment.is_some()
-                && peer.is_serving
+                && peer.lossless.is_serving
                 && peer.name == own.name
                 && peer.run != own.run
         };
-        let has_history =
-            own.has_data || own.is_replica || own.shard.is_some() || !own.slots.is_empty();
+        let has_history = own.replication.has_data
+            || own.replication.is_replica
+            || own.lossless.shard.is_some()
+            || !own.cluster.slots.is_empty();
         if self.manager.reports().any(|(_, peer)| is_serving_member(peer)) {
             self.change_mode(ModeChange::MeetDeployment);
         } else if self.manager.is_surveyed() && has_history {
@@ -194,8 +199,8 @@ impl Node {
     /// Stops a member if the reports show a later generation, or its own original.
     fn check_generation(&mut self, own: &Report, now: Now, out: &mut Out) {
         // This is saved at once, because the server may restart before it has loaded its data.
-        let is_given_up = own.shard.is_some() && self.manager.has_found_successor();
-        if !self.is_member() || own.is_starting && !is_given_up {
+        let is_given_up = own.lossless.shard.is_some() && self.manager.has_found_successor();
+        if !self.is_member() || own.activity.is_starting && !is_given_up {
             return;
         }
         let polled = self.manager.reports().map(|(_, report)| report);
@@ -205,15 +210,17 @@ impl Node {
         // The witnesses find the clone of a server that is in a shard. A spare contacts none.
         let is_original =
             |peer: &Report| peer.node == own.node && peer.run != own.run && peer.clock > own.clock;
-        let is_clone =
-            own.shard.is_none() && self.manager.reports().any(|(_, peer)| is_original(peer));
+        let is_clone = own.lossless.shard.is_none()
+            && self.manager.reports().any(|(_, peer)| is_original(peer));
         // A later member has to recognise the servers that were given up before it joined.
         let members = peers.filter(|peer| own.shares_deployment(peer));
         let former_ids = members.map(|peer| &peer.former_ids).max_by_key(|ids| ids.len());
         if let Some(ids) = former_ids.filter(|ids| ids.len() > own.former_ids.len()).cloned() {
             self.lossless.add_former_ids(&ids);
         }
-        let has_nothing = !own.shape.is_cluster && own.shard.is_none() && !own.has_data;
+        let has_nothing = !own.directives.shape.is_cluster
+            && own.lossless.shard.is_none()
+            && !own.replication.has_data;
         if is_clone {
             self.supersede(Supersession::Duplicate, out);
         } else if is_superseded && has_nothing && !own.is_superseded {
@@ -397,7 +404,7 @@ impl Node {
     fn exempt_older_peers(&self, own: &Report, out: &mut Out) {
         let Some(clustering) = &self.clustering else { return };
         for (_, peer) in self.manager.all_reports() {
-            if !peer.authenticates_bus
+            if !peer.cluster.authenticates_bus
                 && (peer.name == own.name || own.shares_deployment(peer))
                 && let Some(id) = NodeId::parse(peer.node.as_bytes())
             {
@@ -411,9 +418,11 @@ impl Node {
         let Some(clustering) = &self.clustering else { return };
         let Some(topology) = clustering.topology() else { return };
         for (_, peer) in self.manager.reports().filter(|(_, peer)| own.shares_deployment(peer)) {
-            let (Some(id), Some(address), &[port, bus_port]) =
-                (NodeId::parse(peer.node.as_bytes()), &peer.address, &peer.cluster_ports[..])
-            else {
+            let (Some(id), Some(address), &[port, bus_port]) = (
+                NodeId::parse(peer.node.as_bytes()),
+                &peer.address,
+                &peer.cluster.cluster_ports[..],
+            ) else {
                 continue;
             };
             let is_reachable = |node: &NodeView| {

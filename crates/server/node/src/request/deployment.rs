@@ -92,7 +92,7 @@ impl Node {
                 || self
                     .manager
                     .reports()
-                    .any(|(_, peer)| peer.overrides_users && peer.name == *name)
+                    .any(|(_, peer)| peer.shared.overrides_users && peer.name == *name)
         };
         self.has_current_users(now)
             || self.verification.is_trusted()
@@ -155,9 +155,9 @@ impl Node {
         let own = &self.config.deployment;
         let has_left = |peer: &Report| {
             peer.name == own.name
-                && peer.is_paused
+                && peer.directives.is_paused
                 && peer.deployment.is_none()
-                && !peer.is_starting
+                && !peer.activity.is_starting
         };
         own.is_paused && self.manager.reports().any(|(_, peer)| has_left(peer))
     }

@@ -99,7 +99,9 @@ pub(super) fn check(
     let needed = if before.cluster.enabled { !0 } else { !0b11 };
     for member in quorum.members() {
         let name = member.address.as_ref().map_or(member.node.clone(), ToString::to_string);
-        for (logins, when) in [(&member.logins, "now"), (&member.saved_logins, "after a restart")] {
+        for (logins, when) in
+            [(&member.shared.logins, "now"), (&member.shared.saved_logins, "after a restart")]
+        {
             if let Some(login) = locked_out(logins, &old.acl, &new.acl, needed) {
                 let user = deployment::escape(&login.user);
                 return Err(format!(
@@ -123,7 +125,7 @@ pub(super) fn check(
         return Err(format!("the servers need a maxclients of at least {least} for each other"));
     }
     let is_used = |name: &[u8]| {
-        quorum.members().any(|member| match &member.logins[..] {
+        quorum.members().any(|member| match &member.shared.logins[..] {
             [only] => only.user == name,
             [configured @ .., _] => configured.iter().any(|login| login.user == name),
             [] => false,

@@ -24,10 +24,11 @@ impl UserHandover {
         now: Instant,
     ) -> bool {
         // The files of the servers may differ, and those of the manager count if they have users.
-        let is_needed = if own.is_leader {
-            peers.any(|peer| peer.lacks_users && peer.name == own.name && peer.run != own.run)
+        let is_needed = if own.activity.is_leader {
+            peers
+                .any(|peer| peer.shared.lacks_users && peer.name == own.name && peer.run != own.run)
         } else {
-            manager.is_some_and(|manager| manager.is_leader && manager.lacks_users)
+            manager.is_some_and(|manager| manager.activity.is_leader && manager.shared.lacks_users)
         };
         let is_due = is_needed && self.next_attempt <= now;
         if is_due {

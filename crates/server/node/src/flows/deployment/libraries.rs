@@ -57,10 +57,11 @@ impl Node {
         if !self.libraries.is_pending() {
             return;
         }
-        let is_owner = self.is_member() && self.role.is_primary() && !own.slots.is_empty();
+        let is_owner = self.is_member() && self.role.is_primary() && !own.cluster.slots.is_empty();
         if is_owner && self.may(Operation::MoveSlots(now.mono)) {
-            let closed = own.slots.iter().filter(|slot| self.slot_pause.is_closed(*slot));
-            let own = Report { slots: own.slots.without(&closed.collect()), ..own.clone() };
+            let closed = own.cluster.slots.iter().filter(|slot| self.slot_pause.is_closed(*slot));
+            let mut own = own.clone();
+            own.cluster.slots = own.cluster.slots.without(&closed.collect());
             let (manager, texts) = (&mut self.manager, &self.data.keyspace.functions);
             self.libraries.send_updates(manager, &own, texts, self.random.number(), now.mono, out);
         }

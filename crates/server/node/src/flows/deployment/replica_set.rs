@@ -57,16 +57,20 @@ impl Node {
         let is_current = |member: &Report| {
             let Some(record) = record else { return true };
             let is_recorded =
-                recorded_id == Some(&member.node) && member.term == record.term.number;
-            member.shard == Some(record.shard) && (member.term > record.term.number || is_recorded)
+                recorded_id == Some(&member.node) && member.lossless.term == record.term.number;
+            member.lossless.shard == Some(record.shard)
+                && (member.lossless.term > record.term.number || is_recorded)
         };
-        let serving = members.clone().filter(|member| member.is_serving && is_current(member));
-        let serving = serving.max_by_key(|member| member.term);
+        let serving =
+            members.clone().filter(|member| member.lossless.is_serving && is_current(member));
+        let serving = serving.max_by_key(|member| member.lossless.term);
         let id = serving.map(|member| &member.node).or(recorded_id)?;
         let report = serving.or_else(|| members.find(|member| member.node == *id));
         let reported_address = report.and_then(|report| report.address.as_ref());
         let address = reported_address.or(recorded.map(|identity| &identity.address))?.clone();
-        let term = serving.map(|member| member.term).or(record.map(|record| record.term.number))?;
+        let term = serving
+            .map(|member| member.lossless.term)
+            .or(record.map(|record| record.term.number))?;
         let id = NodeId::parse(id.as_bytes())?;
         Some(Primary { id, address, term, is_serving: serving.is_some() })
     }
@@ -164,14 +168,16 @@ impl Node {
         }
         let (host, zone) = (&self.config.deployment.host, &self.config.cluster.announce.zone);
         let replicas = self.peer_reports().filter(|(address, peer)| {
-            let is_fit = peer.is_in_sync && peer.is_linked && peer.sickness.is_none();
-            peer.is_replica && is_fit && **address != own
+            let is_fit = peer.lossless.is_in_sync
+                && peer.replication.is_linked
+                && peer.lossless.sickness.is_none();
+            peer.replication.is_replica && is_fit && **address != own
         });
         let distance = |(address, peer): &(&Address, &Report)| {
             let is_same_host =
-                address.host() == own.host() || !host.is_empty() && peer.host == *host;
+                address.host() == own.host() || !host.is_empty() && peer.directives.host == *host;
             // Servers that are equally far from the replicas choose different ones.
-            (!is_same_host, peer.zone != *zone, **address < own)
+            (!is_same_host, peer.directives.zone != *zone, **address < own)
         };
         replicas.min_by_key(distance).map(|(address, _)| address.target())
     }
@@ -222,12 +228,12 @@ impl Node {
             || self
                 .manager
                 .reports()
-                .any(|(_, peer)| peer.deployment == deployment && peer.is_served);
+                .any(|(_, peer)| peer.deployment == deployment && peer.lossless.is_served);
         let at_address = self.manager.all_reports().find(|(polled_at, _)| *polled_at == address);
         let is_there = match (at_address, &primary) {
             (Some((_, peer)), Some(primary)) => peer.node == primary.id.as_str(),
             (Some((_, peer)), None) => {
-                is_served && peer.shard.is_some() && peer.deployment == deployment
+                is_served && peer.lossless.shard.is_some() && peer.deployment == deployment
             }
             // An old record may name an address that a server of another deployment has by now.
             (None, _) => {
@@ -285,7 +291,8 @@ impl Node {
     pub(crate) fn successor(&self, accepts: impl Fn(&Address) -> bool) -> Option<Address> {
         let is_unfit = |address: &Address| {
             self.manager.reports().any(|(_, peer)| {
-                peer.address.as_ref() == Some(address) && (!peer.is_electable || peer.is_busy)
+                peer.address.as_ref() == Some(address)
+                    && (!peer.replication.is_electable || peer.activity.is_busy)
             })
         };
         self.lossless.find_replica(|address| accepts(address) && !is_unfit(address)).cloned()

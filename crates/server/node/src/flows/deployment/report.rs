@@ -6,7 +6,7 @@ use crate::statistics::Field;
 use authority::mode::Supersession;
 use cluster::topology::UNASSIGNED;
 use cluster::{NodeId, Topology};
-use deployment::{Report, Slots, State};
+use deployment::{Report, Slots, State, report};
 use lossless::{Address, Member, ShardId, Tenure, WitnessId, WitnessRef};
 use machine::{Instant, Now, Span};
 use replication::ReplicaState;
@@ -32,6 +32,8 @@ impl Node {
         let replication_ids = [Some(ids.id), ids.previous.map(|(id, _)| id)].into_iter().flatten();
         // The witness file of a clone is an outdated copy of its original's.
         let is_clone = self.lossless.mode().supersession() == Some(Supersession::Duplicate);
+        let is_starting =
+            self.recovery.is_loading() || self.witness.id().is_none() || address.is_none();
         let mut report = Report {
             name: config.deployment.name.clone(),
             deployment: membership.map(|membership| membership.deployment),
@@ -40,46 +42,66 @@ impl Node {
             node: self.member.id().to_string(),
             run: self.run_id.clone(),
             clock: now.mono.since(self.started).as_millis(),
-            is_starting: self.recovery.is_loading()
-                || self.witness.id().is_none()
-                || address.is_none(),
             address,
             hostname: self.member.hostname().into(),
-            host: config.deployment.host.clone(),
-            zone: config.cluster.announce.zone.clone(),
-            shape: config.shape(),
-            peers: config.deployment.peers.split(' ').map(checksum).collect(),
-            is_witness_only: config.deployment.is_witness_only,
-            is_paused: config.deployment.is_paused,
-            vote: self.manager.vote().map(String::from),
-            is_busy: self.is_busy(),
-            is_stopping: self.shutdown.departure().is_some()
-                || self.shutdown.is_in_progress()
-                || self.recovery.is_closing(),
-            is_retained: self.shutdown.is_retained(),
-            expects_removal: self.member.expects_removal(config.shape()),
-            holds_pops: self.proxy_route.holds_pops(),
-            has_data: self.data.has_data(),
-            is_replica: self.role.is_replica(),
-            is_linked: self.primary_link.is_up(),
-            is_electable: config.takeover_priority() != 0,
-            replication_ids: replication_ids.map(|id| id.to_string()).collect(),
-            offset: self.stream.confirmed(),
-            needed_copies: self.needed_copies(),
-            sickness: self.lossless.protocol().sickness(),
-            max_memory: self.reported_memory_limit(),
-            used_memory: self.memory.counted(),
-            has_evicted: self.memory.evicted_keys() > 0,
-            has_raised_limit: self.memory.raised_limit() != 0,
-            has_lost_files: self.recovery.has_lost_files(),
-            may_take_over: config.lossless.auto_takeover,
-            witness: self.witness.id().filter(|_| !is_clone),
-            has_records: self.witness.has_replicated_shard(),
-            balanced_for: membership.map_or(0, |membership| membership.balanced_for),
-            may_be_superseded: self.manager.may_be_superseded(),
-            authenticates_bus: true,
-            pollers: self.unknown_pollers(now.mono),
-            has_silent_replica: self.has_silent_replica(now.mono),
+            activity: report::Activity {
+                is_starting,
+                vote: self.manager.vote().map(String::from),
+                is_busy: self.is_busy(),
+                is_stopping: self.shutdown.departure().is_some()
+                    || self.shutdown.is_in_progress()
+                    || self.recovery.is_closing(),
+                is_retained: self.shutdown.is_retained(),
+                expects_removal: self.member.expects_removal(config.shape()),
+                holds_pops: self.proxy_route.holds_pops(),
+                ..Default::default()
+            },
+            directives: report::Directives {
+                host: config.deployment.host.clone(),
+                zone: config.cluster.announce.zone.clone(),
+                shape: config.shape(),
+                peers: config.deployment.peers.split(' ').map(checksum).collect(),
+                is_witness_only: config.deployment.is_witness_only,
+                is_paused: config.deployment.is_paused,
+                may_take_over: config.lossless.auto_takeover,
+            },
+            replication: report::Replication {
+                has_data: self.data.has_data(),
+                is_replica: self.role.is_replica(),
+                is_linked: self.primary_link.is_up(),
+                is_electable: config.takeover_priority() != 0,
+                replication_ids: replication_ids.map(|id| id.to_string()).collect(),
+                offset: self.stream.confirmed(),
+                has_lost_files: self.recovery.has_lost_files(),
+                ..Default::default()
+            },
+            lossless: report::Lossless {
+                needed_copies: self.needed_copies(),
+                sickness: self.lossless.protocol().sickness(),
+                ..Default::default()
+            },
+            memory: report::Memory {
+                max_memory: self.reported_memory_limit(),
+                used_memory: self.memory.counted(),
+                has_evicted: self.memory.evicted_keys() > 0,
+                has_raised_limit: self.memory.raised_limit() != 0,
+            },
+            as_witness: report::AsWitness {
+                witness: self.witness.id().filter(|_| !is_clone),
+                has_records: self.witness.has_replicated_shard(),
+                ..Default::default()
+            },
+            cluster: report::Cluster {
+                balanced_for: membership.map_or(0, |membership| membership.balanced_for),
+                authenticates_bus: true,
+                ..Default::default()
+            },
+            shared: report::Shared {
+                may_be_superseded: self.manager.may_be_superseded(),
+                pollers: self.unknown_pollers(now.mono),
+                has_silent_replica: self.has_silent_replica(now.mono),
+                ..Default::default()
+            },
             ..Report::default()
         };
         self.shared.describe(config, &mut report);
@@ -89,14 +111,14 @@ impl Node {
         report
     }
 
-    /// See [`Report::needed_copies`].
+    /// See [`deployment::report::Lossless::needed_copies`].
     fn needed_copies(&self) -> u16 {
         let is_persistent = self.config.aof.on || !self.config.save.is_empty();
         let replicas = self.min_replicas().max(usize::from(!is_persistent));
         u16::try_from(replicas + 1).unwrap_or(u16::MAX)
     }
 
-    /// See [`Report::pollers`].
+    /// See [`deployment::report::Shared::pollers`].
     fn unknown_pollers(&self, now: Instant) -> Vec<String> {
         let pollers = self.manager.pollers.recent(now).into_iter();
         let mut unknown: BTreeSet<NodeId> =
@@ -108,7 +130,7 @@ impl Node {
         unknown.iter().map(ToString::to_string).collect()
     }
 
-    /// See [`Report::has_silent_replica`].
+    /// See [`deployment::report::Shared::has_silent_replica`].
     fn has_silent_replica(&self, now: Instant) -> bool {
         self.replica_links.replicas().iter().any(|(_, replica)| {
             replica.handshake.copy.is_some()
@@ -117,7 +139,7 @@ impl Node {
         })
     }
 
-    /// See [`Report::is_busy`].
+    /// See [`deployment::report::Activity::is_busy`].
     fn is_busy(&self) -> bool {
         self.is_migrating_slots()
             || self.failover.is_on()
@@ -131,58 +153,62 @@ impl Node {
         let protocol = self.lossless.protocol();
         let Some(record) = protocol.record() else {
             let unidentified = |address| WitnessRef { id: WitnessId(0), address };
-            report.witnesses =
+            report.lossless.witnesses =
                 self.config.lossless.addresses().into_iter().map(unidentified).collect();
             return;
         };
         let data_term = self.stream.term().and_then(|data_term| data_term.in_shard(record.shard));
-        report.shard = Some(record.shard);
-        report.term = record.term.number;
-        report.data_term = data_term.map_or(0, |term| term.number);
-        report.is_serving = self.lossless.is_serving() && !self.role.is_replica();
-        report.is_leader = report.is_serving && self.is_member();
-        report.is_in_sync = self.lossless.is_in_sync();
-        report.is_served = protocol.is_served(now);
-        report.is_lost = protocol.is_vacant() && !report.is_in_sync && !report.is_starting;
-        report.copies = record.members.iter().map(|member| member.identity.name()).collect();
-        report.witnesses = record.witnesses().to_vec();
-        report.current_witnesses = self.lossless.current_witnesses(now).to_vec();
-        report.is_changing_witnesses = protocol.tenure().is_some_and(Tenure::is_changing_witnesses);
+        report.lossless.shard = Some(record.shard);
+        report.lossless.term = record.term.number;
+        report.lossless.data_term = data_term.map_or(0, |term| term.number);
+        report.lossless.is_serving = self.lossless.is_serving() && !self.role.is_replica();
+        report.activity.is_leader = report.lossless.is_serving && self.is_member();
+        report.lossless.is_in_sync = self.lossless.is_in_sync();
+        report.lossless.is_served = protocol.is_served(now);
+        report.lossless.is_lost =
+            protocol.is_vacant() && !report.lossless.is_in_sync && !report.activity.is_starting;
+        report.lossless.copies =
+            record.members.iter().map(|member| member.identity.name()).collect();
+        report.lossless.witnesses = record.witnesses().to_vec();
+        report.lossless.current_witnesses = self.lossless.current_witnesses(now).to_vec();
+        report.lossless.is_changing_witnesses =
+            protocol.tenure().is_some_and(Tenure::is_changing_witnesses);
     }
 
     fn describe_cluster(&self, report: &mut Report) {
         let Some(clustering) = &self.clustering else { return };
         let topology = ClusterState::topology(clustering).map(Arc::as_ref);
-        report.slotless_shards = self.slotless_shards(topology);
+        report.as_witness.slotless_shards = self.slotless_shards(topology);
         let Some(topology) = topology else {
-            report.is_starting = true;
-            report.is_leader = false;
+            report.activity.is_starting = true;
+            report.activity.is_leader = false;
             return;
         };
         let me = topology.me();
         report.node = me.id.to_string();
-        report.primary = me.primary.map(|id| id.to_string());
-        report.is_replica = me.primary.is_some();
-        report.slots = Slots::from_runs(topology.ranges(me.id)).unwrap_or_default();
+        report.replication.primary = me.primary.map(|id| id.to_string());
+        report.replication.is_replica = me.primary.is_some();
+        report.cluster.slots = Slots::from_runs(topology.ranges(me.id)).unwrap_or_default();
         // A node without slots may have yet to claim the ones that it has imported.
-        let may_claim = me.primary.is_none() && report.slots.is_empty() && self.has_slot_jobs();
+        let may_claim =
+            me.primary.is_none() && report.cluster.slots.is_empty() && self.has_slot_jobs();
         if topology.moving.is_some() || may_claim {
-            report.is_busy = true;
+            report.activity.is_busy = true;
         }
         let others = topology.nodes.iter().filter(|node| !node.myself && !node.handshake);
-        report.known_nodes = u16::try_from(others.clone().count() + 1).unwrap_or(u16::MAX);
+        report.cluster.known_nodes = u16::try_from(others.clone().count() + 1).unwrap_or(u16::MAX);
         let neighbour = others.clone().min_by_key(|node| node.fail || node.pfail);
-        report.neighbour = neighbour.map(|node| node.id.to_string());
+        report.cluster.neighbour = neighbour.map(|node| node.id.to_string());
         let failed = others.filter(|node| node.fail || node.pfail || node.no_address);
-        report.failed_nodes = failed.map(|node| node.id.to_string()).collect();
-        report.cluster_ports = vec![me.at.port, me.at.bus_port];
+        report.cluster.failed_nodes = failed.map(|node| node.id.to_string()).collect();
+        report.cluster.cluster_ports = vec![me.at.port, me.at.bus_port];
         let lowest_slot = topology.owners.iter().position(|owner| *owner != UNASSIGNED);
         if !lowest_slot.is_some_and(|slot| topology.is_mine(slot as u16)) {
-            report.is_leader = false;
+            report.activity.is_leader = false;
         }
     }
 
-    /// See [`Report::slotless_shards`].
+    /// See [`deployment::report::AsWitness::slotless_shards`].
     fn slotless_shards(&self, topology: Option<&Topology>) -> Vec<ShardId> {
         let with_slots = LazyCell::new(|| topology.map(Topology::owners_and_replicas));
         let has_slots = |member: &Member| {
@@ -224,8 +250,8 @@ impl Node {
             field("deployment_former_ids", &ids.join(","));
         }
         field("deployment_node", &own.node);
-        if !own.host.is_empty() {
-            field("deployment_host", &own.host);
+        if !own.directives.host.is_empty() {
+            field("deployment_host", &own.directives.host);
         }
         field("deployment_role", &role_name(&own));
         field("deployment_ready", &u8::from(!self.awaits_place() && !own.is_superseded));
@@ -286,9 +312,9 @@ impl Node {
 fn role_name(own: &Report) -> &'static str {
     if own.deployment.is_none() {
         "none"
-    } else if own.is_replica {
+    } else if own.replication.is_replica {
         "replica"
-    } else if own.shard.is_some() || !own.slots.is_empty() {
+    } else if own.lossless.shard.is_some() || !own.cluster.slots.is_empty() {
         "primary"
     } else {
         "spare"

@@ -40,10 +40,10 @@ impl Node {
         cluster: &[ClusterNode],
         now: Now,
     ) {
-        if own.is_leader && self.shared.get().hash_seed().is_none() {
+        if own.activity.is_leader && self.shared.get().hash_seed().is_none() {
             let quorum = self.manager.quorum(own, cluster, now.mono);
             if !quorum.has_silent_member()
-                && quorum.members().all(|member| member.settings == own.settings)
+                && quorum.members().all(|member| member.shared.settings == own.shared.settings)
             {
                 self.begin_settings();
             }
@@ -129,7 +129,8 @@ impl Node {
             self.changes
                 .push(None, Edit::Share(self.shared.unshared_users(&self.config).collect()));
         }
-        own.is_sharing_users = self.user_handover.is_first_attempt() && !self.changes.is_empty();
+        own.shared.is_sharing_users =
+            self.user_handover.is_first_attempt() && !self.changes.is_empty();
     }
 
     /// Advances the changes that clients wait for.

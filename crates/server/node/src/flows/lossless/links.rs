@@ -35,7 +35,8 @@ impl Node {
             return Vec::new();
         }
         let is_missing = |id| missing.iter().any(|witness| Some(witness.id) == id);
-        let found = self.manager.reports().filter(|(_, report)| is_missing(report.witness));
+        let found =
+            self.manager.reports().filter(|(_, report)| is_missing(report.as_witness.witness));
         found.map(|(at, report)| report.address.as_ref().unwrap_or(at).clone()).collect()
     }
 

@@ -52,6 +52,8 @@ impl Node {
 
 /// A replica set needs the same servers as a cluster in which its primary has all slots.
 fn as_cluster_node(report: &Report) -> Report {
-    let is_primary = report.shard.is_some() && !report.is_replica;
-    Report { slots: if is_primary { Slots::all() } else { Slots::default() }, ..report.clone() }
+    let is_primary = report.lossless.shard.is_some() && !report.replication.is_replica;
+    let mut report = report.clone();
+    report.cluster.slots = if is_primary { Slots::all() } else { Slots::default() };
+    report
 }

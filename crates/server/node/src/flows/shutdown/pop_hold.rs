@@ -39,7 +39,9 @@ impl Node {
         let is_granted = matches!(self.shutdown.pop_hold(), PopHold::Granted(_));
         if now.mono < until && (is_granted || !self.manager.is_surveyed()) {
             return;
-        } else if !is_granted && self.manager.reports().any(|(_, report)| report.holds_pops) {
+        } else if !is_granted
+            && self.manager.reports().any(|(_, report)| report.activity.holds_pops)
+        {
             return self.shutdown.set_pop_hold(PopHold::Granted(now.mono + DRAIN_TIME));
         }
         self.end_pop_hold(now, out);

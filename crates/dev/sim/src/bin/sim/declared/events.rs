@@ -112,8 +112,12 @@ impl Site {
         let is_down = |pod: &Pod| pod.ip.is_some() && !pod.is_running(&self.world);
         let reports = Vec::from_iter(pods.iter().filter_map(|pod| pod.report(&self.world)));
         let is_alone = |own: &Report| {
-            let survivors = reports.iter().filter(|other| own.copies.contains(&other.node));
-            own.is_in_sync && !own.is_served && own.copies.len() > 1 && survivors.count() == 1
+            let survivors =
+                reports.iter().filter(|other| own.lossless.copies.contains(&other.node));
+            own.lossless.is_in_sync
+                && !own.lossless.is_served
+                && own.lossless.copies.len() > 1
+                && survivors.count() == 1
         };
         !pods.iter().any(is_down) && reports.iter().any(is_alone)
     }

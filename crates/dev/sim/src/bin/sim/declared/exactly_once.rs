@@ -294,7 +294,8 @@ impl Site {
         let before = self.declare(Shape { shards: 3 - shape.shards, ..shape });
         self.send_declaration(before)?;
         let is_migrating = |site: &Site, number| {
-            site.report(number).is_some_and(|report| report.is_serving && report.is_busy)
+            site.report(number)
+                .is_some_and(|report| report.lossless.is_serving && report.activity.is_busy)
         };
         let end = self.world.time() + Span::secs(30).0;
         while self.world.time() < end
@@ -345,15 +346,16 @@ impl Site {
             return primaries.next();
         }
         let has_replica =
-            |number: &usize| self.report(*number).is_some_and(|own| own.copies.len() > 1);
+            |number: &usize| self.report(*number).is_some_and(|own| own.lossless.copies.len() > 1);
         let primaries = Vec::from_iter(primaries.filter(has_replica));
         (!primaries.is_empty()).then(|| self.rng.pick(&primaries))
     }
 
     fn request_failover(&self, primary: usize) {
         let node = self.report(primary).map(|report| report.node);
-        let is_replica =
-            |number: &usize| self.report(*number).is_some_and(|own| own.primary == node);
+        let is_replica = |number: &usize| {
+            self.report(*number).is_some_and(|own| own.replication.primary == node)
+        };
         let (server, words) = match self.running().into_iter().find(is_replica) {
             Some(replica) if self.plan.shape.is_cluster => (replica, &["CLUSTER", "FAILOVER"][..]),
             _ => (primary, &["FAILOVER"][..]),
@@ -367,7 +369,7 @@ impl Site {
     fn inflict(&mut self, failure: Failure) -> Outcome<()> {
         self.run_up_to(10)?;
         let (victim, running) = (self.victim(), self.running());
-        let shard = victim.and_then(|number| self.report(number)?.shard);
+        let shard = victim.and_then(|number| self.report(number)?.lossless.shard);
         let pods = &self.sets[0].pods;
         let Some((number, process)) =
             victim.and_then(|number| Some((number, pods[number].process?)))
@@ -398,7 +400,9 @@ impl Site {
         let end = self.world.time() + Span::millis(limit).0;
         let is_successor = |site: &Site, other| {
             other != number
-                && site.report(other).is_some_and(|own| own.is_serving && own.shard == shard)
+                && site
+                    .report(other)
+                    .is_some_and(|own| own.lossless.is_serving && own.lossless.shard == shard)
         };
         while self.world.time() < end && !running.iter().any(|other| is_successor(self, *other)) {
             self.run(Span::millis(2))?;
@@ -468,7 +472,8 @@ mod tests {
             console.send(&mut site.world, request("CLUSTER FAILOVER"));
             site.run(Span::millis(60)).expect("no invariant is violated");
             site.world.resume(process);
-            let is_replaced = |site: &Site| site.report(old).is_some_and(|own| own.is_replica);
+            let is_replaced =
+                |site: &Site| site.report(old).is_some_and(|own| own.replication.is_replica);
             assert!(holds_within(&mut site, Span::secs(2), is_replaced));
             site.settle(0).expect("the cluster settles");
         }
@@ -480,7 +485,8 @@ mod tests {
         let old = site.primaries().pop_first().expect("a primary");
         let processes = Vec::from_iter(site.sets[0].pods.iter().filter_map(|pod| pod.process));
         site.world.signal(processes[old], Signal::Terminate);
-        let is_replaced = |site: &Site| site.report(old).is_some_and(|own| own.primary.is_some());
+        let is_replaced =
+            |site: &Site| site.report(old).is_some_and(|own| own.replication.primary.is_some());
         assert!(holds_within(&mut site, Span::secs(2), is_replaced));
         for process in processes.iter().filter(|process| **process != processes[old]) {
             site.world.kill(*process);

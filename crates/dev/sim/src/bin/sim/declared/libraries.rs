@@ -25,8 +25,9 @@ impl Site {
         self.sets[0].ledger.borrow_mut().keeps_libraries = true;
         self.wait_until("the shards keep different function libraries", |site| {
             let reports = site.running().into_iter().filter_map(|number| site.report(number));
-            let owners = reports.filter(|report| report.is_serving && !report.slots.is_empty());
-            BTreeSet::from_iter(owners.map(|report| report.library_digest)).len() <= 1
+            let owners = reports
+                .filter(|report| report.lossless.is_serving && !report.cluster.slots.is_empty());
+            BTreeSet::from_iter(owners.map(|report| report.functions.library_digest)).len() <= 1
         })
         .map(drop)
     }
@@ -140,7 +141,8 @@ mod tests {
             site.start(0, number);
         }
         site.settle(0)?;
-        let is_primary = |number: &usize| site.report(*number).is_some_and(|own| own.is_serving);
+        let is_primary =
+            |number: &usize| site.report(*number).is_some_and(|own| own.lossless.is_serving);
         let primaries = Vec::from_iter(site.running().into_iter().filter(is_primary));
         Ok((site, primaries))
     }
@@ -182,7 +184,7 @@ mod tests {
         site.run(Span::secs(2))?;
         site.await_same_libraries()?;
         for number in primaries {
-            assert_eq!(site.report(number).map(|report| report.library_count), Some(4));
+            assert_eq!(site.report(number).map(|report| report.functions.library_count), Some(4));
         }
         Ok(())
     }

@@ -42,19 +42,23 @@ impl Outage {
     fn leaves_each_shard_a_copy(&self, except: Option<usize>) -> bool {
         let survives = |number: &usize| !self.lost.contains(number) && except != Some(*number);
         let survivors: Vec<usize> = (0..self.reports.len()).filter(survives).collect();
-        let mut primaries = self.reports.iter().filter(|report| report.is_serving);
+        let mut primaries = self.reports.iter().filter(|report| report.lossless.is_serving);
         primaries.all(|primary| {
-            survivors.iter().any(|number| self.reports[*number].shard == primary.shard)
+            survivors
+                .iter()
+                .any(|number| self.reports[*number].lossless.shard == primary.lossless.shard)
         })
     }
 
     fn leaves_a_majority(&self) -> bool {
-        let Some(primary) = self.reports.iter().find(|report| report.is_serving) else {
+        let Some(primary) = self.reports.iter().find(|report| report.lossless.is_serving) else {
             return true;
         };
-        let is_lost = |id| self.lost.iter().any(|number| self.reports[*number].witness == Some(id));
-        let left = primary.witnesses.iter().filter(|witness| !is_lost(witness.id)).count();
-        2 * left > primary.witnesses.len()
+        let is_lost = |id| {
+            self.lost.iter().any(|number| self.reports[*number].as_witness.witness == Some(id))
+        };
+        let left = primary.lossless.witnesses.iter().filter(|witness| !is_lost(witness.id)).count();
+        2 * left > primary.lossless.witnesses.len()
     }
 }
 
@@ -104,7 +108,7 @@ impl Site {
             outage.lost = all.clone().filter(|_| self.rng.one_in(2)).collect();
             if outage.leaves_each_shard_a_copy(None) && !outage.leaves_a_majority() {
                 let is_surviving_replica = |number: &usize| {
-                    outage.reports[*number].is_replica && !outage.lost.contains(number)
+                    outage.reports[*number].replication.is_replica && !outage.lost.contains(number)
                 };
                 outage.stale = all.clone().rfind(is_surviving_replica);
                 outage.stale.take_if(|_| self.rng.one_in(2));
@@ -171,7 +175,7 @@ impl Site {
         self.repeat_until("the recovery is complete", |site| {
             let has_acted = site.run_tool(None)?;
             let reports = site.running().into_iter().filter_map(|number| site.report(number));
-            let serving = reports.filter(|report| report.is_serving).count();
+            let serving = reports.filter(|report| report.lossless.is_serving).count();
             Ok(!has_acted && serving == site.sets[0].shape.shards)
         })
     }
@@ -220,10 +224,13 @@ impl Site {
         for number in &outage.lost {
             let before = &outage.reports[*number];
             let now = self.report(first_pod + number).ok_or("a lost server has exited")?;
-            let had_files = before.has_data && self.plan.persistence == Persistence::Always;
-            if now.is_serving {
+            let had_files =
+                before.replication.has_data && self.plan.persistence == Persistence::Always;
+            if now.lossless.is_serving {
                 return Err(format!("server {number} has been given up, and is serving"));
-            } else if had_files && (!now.has_data || now.shard != before.shard) {
+            } else if had_files
+                && (!now.replication.has_data || now.lossless.shard != before.lossless.shard)
+            {
                 return Err(format!("server {number} has been given up, and has lost its data"));
             }
         }

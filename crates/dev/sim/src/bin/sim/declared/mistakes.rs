@@ -16,7 +16,8 @@ impl Site {
 
     /// Prefers a primary, whose copies do the most harm.
     fn choose_original(&mut self) -> usize {
-        let is_serving = |number: &usize| self.report(*number).is_some_and(|own| own.is_serving);
+        let is_serving =
+            |number: &usize| self.report(*number).is_some_and(|own| own.lossless.is_serving);
         match self.running().into_iter().find(is_serving) {
             Some(primary) if self.rng.one_in(2) => primary,
             _ => self.any_server(),
@@ -25,7 +26,7 @@ impl Site {
 
     fn highest_term(&self) -> u64 {
         let reports = self.running().into_iter().filter_map(|number| self.report(number));
-        reports.map(|report| report.term).max().unwrap_or(0)
+        reports.map(|report| report.lossless.term).max().unwrap_or(0)
     }
 
     /// Runs a clone beside its original, and then perhaps in its place.
@@ -83,7 +84,7 @@ impl Site {
     /// be able to replace its primary.
     pub(super) fn forget_replica(&mut self) -> Outcome<()> {
         let replica = self.any_server();
-        let Some(own) = self.report(replica).filter(|report| report.is_replica) else {
+        let Some(own) = self.report(replica).filter(|report| report.replication.is_replica) else {
             return Ok(());
         };
         let tells_all = self.rng.one_in(2);

@@ -126,7 +126,7 @@ impl Site {
         }
         self.run(ISOLATION_TIME)?;
         self.hang_up(isolated)?;
-        let has_data = self.report(isolated).is_some_and(|report| report.has_data);
+        let has_data = self.report(isolated).is_some_and(|report| report.replication.has_data);
         if has_data && self.ask(isolated, &["CONFIG", "GET", "dir"])?.is_some() {
             return Err(format!("server {isolated} is cut off, and serves the servers' own user"));
         }

@@ -126,7 +126,8 @@ impl Site {
         }
         self.check_reports(fault, &victims)?;
         // A Service has to keep every healthy server, and the primaries even if they are sick.
-        let serves = |number: &usize| self.report(*number).is_some_and(|own| own.is_serving);
+        let serves =
+            |number: &usize| self.report(*number).is_some_and(|own| own.lossless.is_serving);
         let needed = self.running().into_iter().filter(|one| !victims.contains(one) || serves(one));
         for number in needed {
             check_ready(&self.sets[0], number, &self.world)?;
@@ -233,7 +234,7 @@ impl Site {
         let expected = fault.sickness(self.plan.has_lazy_aof);
         for number in self.running() {
             let reported =
-                self.report(number).and_then(|report| Some(report.sickness?.to_string()));
+                self.report(number).and_then(|report| Some(report.lossless.sickness?.to_string()));
             let is_right = if victims.contains(&number) {
                 expected.is_none() || reported.as_deref() == expected
             } else {
@@ -247,7 +248,8 @@ impl Site {
     }
 
     pub(super) fn primaries(&self) -> BTreeSet<usize> {
-        let is_primary = |number: &usize| self.report(*number).is_some_and(|own| !own.is_replica);
+        let is_primary =
+            |number: &usize| self.report(*number).is_some_and(|own| !own.replication.is_replica);
         self.running().into_iter().filter(is_primary).collect()
     }
 

@@ -83,7 +83,7 @@ impl Site {
         let process = self.sets[0].pods[small].process.ok_or("the replica has no process")?;
         self.world.set_memory(process, 1);
         self.run(Span::secs(3))?;
-        let shard = |number: usize| self.report(number).map(|report| report.shard);
+        let shard = |number: usize| self.report(number).map(|report| report.lossless.shard);
         let primary = self.primaries().into_iter().find(|number| shard(*number) == shard(small));
         let primary = primary.ok_or("the replica has no primary")?;
         if self.rng.one_in(2) {
