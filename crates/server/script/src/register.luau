@@ -1,6 +1,8 @@
 -- `redis.register_function`, and how a library is run that calls it. `register` says what is wrong.
 local register = ...
 local type, tostring, pairs, lower = type, tostring, pairs, string.lower
+-- A call of the global would run Luau's own function instead of the prelude's.
+local xpcall = xpcall
 
 -- Raises an error that has a code and no place.
 local function refuse(text)

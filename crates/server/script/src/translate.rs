@@ -7,6 +7,7 @@
 //! | `#`, in a script that mentions `__len` | a call that ignores that metamethod |
 //! | an exponent | a call, because Luau rounds differently with a constant one |
 //! | long chains of `and`, `or` and `elseif` | groups, because Luau limits their nesting |
+//! | a script that names `pcall` or `xpcall` | one that seems to assign to them |
 
 mod lexer;
 mod parser;
@@ -23,6 +24,9 @@ pub(crate) const LENGTH: &str = "__holdfast_length";
 /// The hidden global that returns its argument.
 pub(crate) const EXPONENT: &str = "__holdfast_exponent";
 
+/// Luau runs its own `pcall` and `xpcall`, not the prelude's, unless the text assigns to them.
+const NO_FAST_PCALL: &[u8] = b"if false then pcall, xpcall = nil end ";
+
 /// Why a text is not Lua 5.1, in the words of its compiler.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct SyntaxError {
@@ -34,6 +38,9 @@ pub(crate) struct SyntaxError {
 pub(crate) fn translate(source: &[u8]) -> Result<Vec<u8>, SyntaxError> {
     let tokens = Parser::new(Lexer::new(source), source)?.chunk()?;
     let (mut text, mut line) = (Vec::with_capacity(source.len()), 1);
+    if tokens.iter().any(|token| matches!(token.text, b"pcall" | b"xpcall")) {
+        text.extend_from_slice(NO_FAST_PCALL);
+    }
     for token in &tokens {
         text.extend(std::iter::repeat_n(b'\n', (token.line - line) as usize));
         line = token.line;

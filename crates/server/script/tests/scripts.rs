@@ -156,6 +156,7 @@ fn errors_are_caught() {
             "$44 ERR Unknown Redis command called from script",
         ),
         ("local a,b=pcall(error,{err='x',z=1}) return b", "$1 x"),
+        ("return loadstring([[local a,b=pcall(error,{err='x'}) return b]])()", "$1 x"),
         ("local a,b=pcall(error,{z=1}) return type(b)", "$5 table"),
         (
             "local a,b=xpcall(function() redis.call('foo') end, function(e) return type(e) end) \
