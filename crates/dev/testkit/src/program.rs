@@ -87,9 +87,8 @@ impl Program {
 /// or the one that Cargo built with the tests.
 pub fn holdfast() -> &'static str {
     HOLDFAST.get_or_init(|| {
-        // A test binary is PROFILE/deps/NAME.
-        let built = || env::current_exe().expect("the test's path").with_file_name("../holdfast");
-        absolute(&env::var_os("HOLDFAST").map_or_else(built, PathBuf::from))
+        let path = env::var_os("HOLDFAST").or_else(|| env::var_os("CARGO_BIN_EXE_holdfast"));
+        absolute(Path::new(&path.expect("run the test with Cargo, or set HOLDFAST")))
     })
 }
 
