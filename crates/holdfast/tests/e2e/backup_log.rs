@@ -83,7 +83,8 @@ fn the_log_continues_through_migrations_failovers_and_restarts() {
     write(1);
     // The third shard's servers join the other shards, and their backlogs begin at that resync.
     let shows = |node: u16, field: &str| cluster.query(node, &["info"]).contains(field);
-    let primaries = || Vec::from_iter((0..6).filter(|node| shows(*node, "lossless_copies:3")));
+    let leads = |node: &u16| shows(*node, "role:master") && shows(*node, "lossless_copies:3");
+    let primaries = || Vec::from_iter((0..6).filter(leads));
     let victim = until("two shards of three copies", || <[u16; 2]>::try_from(primaries()).ok())[1];
     wait_for_archive(&dir);
     write(2);
