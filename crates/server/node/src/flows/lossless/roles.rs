@@ -81,7 +81,8 @@ impl Node {
             }
         } else {
             self.promote_elected_replica(motive, cause, now, out);
-            if requested.is_none() {
+            // A Sentinel that has sent REPLICAOF NO ONE announces the failover itself.
+            if requested != Some(FailoverCause::Replicaof) {
                 self.notify_sentinels(ELECTION_NOTICE);
             }
         }

@@ -44,6 +44,17 @@ fn each_kind_of_silence_costs_one_lease() {
 }
 
 #[test]
+fn sentinels_follow_a_planned_handover_of_the_deployment_at_once() {
+    let mut site = three_hosts(1);
+    let reply = site.request(0, &format!("FAILOVER TO {} {PORT}", ip(2))).unwrap();
+    assert!(!matches!(reply, Value::Error(_)), "{reply:?}");
+    site.run(Span::millis(500)).unwrap();
+    for sentinel in site.sentinels() {
+        assert_eq!(site.programs[sentinel].reported_primary(), Some(2));
+    }
+}
+
+#[test]
 fn sentinels_that_are_given_a_replica_of_a_deployment_find_its_primary() {
     let mut site = three_hosts(1);
     let successor = fail(&mut site, 0, lose_power);
