@@ -2,6 +2,7 @@
 
 use crate::replication::PAIRS;
 use crate::support::slot_migration::Pair;
+use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,7 +51,7 @@ impl Pair {
 const SLOTS: u32 = 60;
 
 /// Increments counters until stopped, and checks that each always has the expected value.
-fn raise(ports: [u16; 2], stop: Arc<AtomicBool>, who: usize) -> JoinHandle<(u64, usize)> {
+fn raise(ports: [u16; 2], stop: Arc<AtomicBool>, who: usize) -> JoinHandle<u64> {
     thread::spawn(move || {
         let connect = |address: Address| {
             assert!(ports.contains(&address.0.port()), "{address:?} is not a node of the pair");
@@ -73,7 +74,10 @@ fn raise(ports: [u16; 2], stop: Arc<AtomicBool>, who: usize) -> JoinHandle<(u64,
         for (key, count) in keys.iter().zip(&counts) {
             assert_eq!(show(&client.call(&format!("GET {key}")).unwrap()), count.to_string());
         }
-        (total, client.redirects)
+        // The client remembers each slot's owner, so it is redirected at least once for each move.
+        let slots = BTreeSet::from_iter(keys.iter().map(|key| slot(key.as_bytes())));
+        assert!(client.redirects >= 2 * slots.len(), "{} for {slots:?}", client.redirects);
+        total
     })
 }
 
@@ -136,8 +140,7 @@ fn slots_are_resharded_under_writes() {
         pair.check();
         stop.store(true, Ordering::Relaxed);
         let metrics: Vec<_> = load.into_iter().map(|load| load.join().expect("no error")).collect();
-        assert!(metrics.iter().all(|(total, _)| *total >= 40), "{metrics:?}");
-        assert!(metrics.iter().all(|(_, sent_on)| *sent_on >= 80), "{metrics:?}");
+        assert!(metrics.iter().all(|total| *total >= 40), "{metrics:?}");
     }
 }
 
