@@ -1,7 +1,7 @@
 //! CLUSTER MIGRATESLOTS between real processes, and the tools that use it.
 
+use crate::lossless_tools::recovery::trust;
 use crate::support::admin::Nodes;
-use crate::support::lossless_tools::trust;
 use rustix::process::Signal;
 use std::fs;
 use std::process::Command;

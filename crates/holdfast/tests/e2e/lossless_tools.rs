@@ -2,7 +2,7 @@
 
 mod conversion;
 mod earlier_releases;
-mod recovery;
+pub(crate) mod recovery;
 
 use crate::support::admin::Nodes;
 use crate::support::cluster::{NODES, Up};

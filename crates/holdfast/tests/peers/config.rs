@@ -17,7 +17,7 @@ fn documented_as_own() -> BTreeSet<&'static str> {
 fn all(server: &Server) -> BTreeMap<String, String> {
     let texts: Vec<String> =
         items(server.client().ask(&["CONFIG", "GET", "*"])).iter().map(show).collect();
-    texts.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect()
+    texts.as_chunks().0.iter().map(|[name, value]| (name.clone(), value.clone())).collect()
 }
 
 #[test]

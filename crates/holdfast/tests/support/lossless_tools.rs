@@ -21,12 +21,6 @@ pub(crate) fn lossless_at(line: &str, address: &str, (code, text): (i32, &str)) 
     outcome.stdout
 }
 
-/// Runs `holdfast lossless trust`, and returns whether the server has doubted its users.
-pub(crate) fn trust(server: &Server) -> bool {
-    let outcome = Outcome::of(&mut holdfast_command(&["lossless", "trust", &local(server.port)]));
-    outcome.stdout.contains("trusts its users")
-}
-
 /// A Holdfast primary with a configuration file.
 pub(crate) fn primary() -> Server {
     ServerOptions::new(Program::Holdfast).config("repl-diskless-sync-delay 0").start()

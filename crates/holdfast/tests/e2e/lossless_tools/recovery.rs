@@ -3,7 +3,7 @@
 use super::ON;
 use crate::support::admin::Nodes;
 use crate::support::dashboard::{column, doctor, local};
-use crate::support::lossless_tools::{lossless, primary, replica, trust};
+use crate::support::lossless_tools::{lossless, primary, replica};
 use serde_json::Value;
 use std::process::Command;
 use testkit::client::Client;
@@ -40,6 +40,12 @@ fn recover_without_majority(options: &str, seed: u16, survivors: &[&Server]) -> 
         let outcome = Outcome::of(&mut recover_command(options, seed));
         (outcome.code == Some(0)).then_some(outcome.stdout)
     })
+}
+
+/// Runs `holdfast lossless trust`, and returns whether the server has doubted its users.
+pub(crate) fn trust(server: &Server) -> bool {
+    let outcome = Outcome::of(&mut holdfast_command(&["lossless", "trust", &local(server.port)]));
+    outcome.stdout.contains("trusts its users")
 }
 
 fn recover_command(options: &str, seed: u16) -> Command {
