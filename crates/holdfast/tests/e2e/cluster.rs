@@ -153,7 +153,13 @@ fn clients_are_not_redirected_to_a_node_without_an_address() {
     assert_eq!(nodes.query(1, "GET b"), format!("-MOVED 3300 {owner}"));
     assert_eq!(nodes.query(0, "CLUSTER RESET HARD"), "+OK");
     wait_until("noaddr", || nodes.query(1, "CLUSTER NODES").contains("noaddr"));
-    assert!(nodes.query(1, "GET b").starts_with("-CLUSTERDOWN "));
+    // As in Redis, the gossip of a node that has not noticed yet may briefly restore the address.
+    wait_until("the slot is not served", || {
+        let reply = nodes.query(1, "GET b");
+        let is_down = reply.starts_with("-CLUSTERDOWN ");
+        assert!(is_down || reply == format!("-MOVED 3300 {owner}"), "{reply}");
+        is_down
+    });
 }
 
 #[test]
