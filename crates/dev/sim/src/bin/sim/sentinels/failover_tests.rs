@@ -50,7 +50,9 @@ fn sentinels_follow_a_planned_handover_of_the_deployment_at_once() {
     assert!(!matches!(reply, Value::Error(_)), "{reply:?}");
     site.run(Span::millis(500)).unwrap();
     for sentinel in site.sentinels() {
-        assert_eq!(site.programs[sentinel].reported_primary(), Some(2));
+        let query = format!("SENTINEL GET-MASTER-ADDR-BY-NAME {}", programs::GROUP);
+        let address = site.request(sentinel, &query).unwrap();
+        assert_eq!(show(&address.items()[0]), ip(2).to_string());
     }
 }
 
