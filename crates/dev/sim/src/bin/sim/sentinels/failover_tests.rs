@@ -48,7 +48,7 @@ fn sentinels_follow_a_planned_handover_of_the_deployment_at_once() {
     let mut site = three_hosts(1);
     let reply = site.request(0, &format!("FAILOVER TO {} {PORT}", ip(2))).unwrap();
     assert!(!matches!(reply, Value::Error(_)), "{reply:?}");
-    site.run(Span::millis(500)).unwrap();
+    site.run(Span::millis(100)).unwrap();
     for sentinel in site.sentinels() {
         let query = format!("SENTINEL GET-MASTER-ADDR-BY-NAME {}", programs::GROUP);
         let address = site.request(sentinel, &query).unwrap();
