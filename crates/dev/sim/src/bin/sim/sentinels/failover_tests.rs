@@ -48,7 +48,13 @@ fn sentinels_follow_a_planned_handover_of_the_deployment_at_once() {
     let mut site = three_hosts(1);
     let reply = site.request(0, &format!("FAILOVER TO {} {PORT}", ip(2))).unwrap();
     assert!(!matches!(reply, Value::Error(_)), "{reply:?}");
-    site.run(Span::millis(100)).unwrap();
+    site.run(Span::secs(1)).unwrap();
+    let time_of = |text: &str| {
+        let line = site.world.transcript().iter().rfind(|line| line.text.contains(text));
+        line.expect(text).time
+    };
+    let delay = Span(time_of("+switch-master") - time_of("MASTER MODE enabled"));
+    assert!(delay < Span::millis(100), "{delay:?}");
     for sentinel in site.sentinels() {
         let query = format!("SENTINEL GET-MASTER-ADDR-BY-NAME {}", programs::GROUP);
         let address = site.request(sentinel, &query).unwrap();
