@@ -105,6 +105,10 @@ impl Disk {
                 let node = Self::writable(opens, file)?;
                 self.files.entry(node).or_default().resize(len as usize);
             }
+            FileOp::WriteAt { path, offset, data } => {
+                let node = self.open(&path, OpenMode::Read)?;
+                self.files.entry(node).or_default().write_at(offset as usize, &data);
+            }
             FileOp::Close { file } => {
                 let open = opens.remove(&file).ok_or_else(|| error(FileErrorKind::Other))?;
                 if let Some(path) = open.lock {
@@ -329,6 +333,11 @@ impl Disk {
         for path in self.names.within(directory) {
             self.remove(&path);
         }
+    }
+
+    /// The contents of a file that exists.
+    pub(crate) fn content_mut(&mut self, path: &str) -> &mut Content {
+        self.files.entry(self.names.get(path).expect("the file exists")).or_default()
     }
 
     /// What a program would read at `path`.

@@ -410,6 +410,19 @@ impl World {
         self.core.hosts[host.0].disk.free_bytes = Some(bytes);
     }
 
+    /// Fails the writeback of a file's unsynced bytes, without a process seeing the error.
+    pub fn fail_writeback(&mut self, host: HostId, path: &str) {
+        self.core.hosts[host.0].disk.content_mut(path).fail_sync();
+    }
+
+    /// Replaces a file by a copy that has not been fsynced, as `cp` leaves it.
+    pub fn replace_by_unsynced_copy(&mut self, host: HostId, path: &str) {
+        let content = self.core.hosts[host.0].disk.content_mut(path);
+        let bytes = content.bytes().to_vec();
+        *content = Default::default();
+        content.append(&bytes);
+    }
+
     /// Sets whether a host's disk fails fsyncs and other durable operations.
     pub fn fail_disk(&mut self, host: HostId, failing: bool) {
         self.core.record(Some(host), format!("the disk fails: {failing}"));

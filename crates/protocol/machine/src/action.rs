@@ -231,6 +231,15 @@ pub enum FileOp {
         /// New content.
         data: Vec<u8>,
     },
+    /// Writes bytes into an existing file, without an fsync.
+    WriteAt {
+        /// Path.
+        path: String,
+        /// Where the bytes begin.
+        offset: u64,
+        /// The bytes.
+        data: Vec<u8>,
+    },
     /// Renames durably, replacing `to`.
     Rename {
         /// Old path.
@@ -546,6 +555,9 @@ impl fmt::Debug for FileOp {
             }
             FileOp::Overwrite { path, data } => {
                 write!(f, "overwrite {path:?} by {} bytes", data.len())
+            }
+            FileOp::WriteAt { path, offset, data } => {
+                write!(f, "write {} bytes at {offset} of {path:?}", data.len())
             }
             FileOp::Rename { from, to } => write!(f, "rename {from:?} to {to:?}"),
             FileOp::Remove { path } => write!(f, "remove {path:?}"),

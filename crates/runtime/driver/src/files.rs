@@ -18,7 +18,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::num::NonZeroU64;
 use std::os::unix::fs::MetadataExt;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -166,6 +166,7 @@ impl Worker {
                 replace(&self.dir.join(path), &data, Some(0o600))?;
             }
             FileOp::Overwrite { path, data } => overwrite(&self.dir.join(path), &data)?,
+            FileOp::WriteAt { path, offset, data } => self.write_at(&path, offset, &data)?,
             FileOp::Rename { from, to } => {
                 let to = self.dir.join(to);
                 evict_page_cache(&to);
@@ -232,12 +233,29 @@ impl Worker {
                 sleep_micros(REST);
             }
         }
-        self.unbegun += data.len();
-        if self.unbegun >= BATCH {
-            self.unbegun = 0;
+        if self.is_writeback_due(data.len()) {
             start_writeback(self.file(file)?);
         }
         Ok(())
+    }
+
+    fn write_at(&mut self, path: &str, offset: u64, data: &[u8]) -> io::Result<()> {
+        let file = OpenOptions::new().write(true).open(self.dir.join(path))?;
+        file.write_all_at(data, offset)?;
+        if self.is_writeback_due(data.len()) {
+            start_writeback(&file);
+        }
+        Ok(())
+    }
+
+    /// Counts written bytes, and returns whether they complete a [`BATCH`].
+    fn is_writeback_due(&mut self, written: usize) -> bool {
+        self.unbegun += written;
+        let is_due = self.unbegun >= BATCH;
+        if is_due {
+            self.unbegun = 0;
+        }
+        is_due
     }
 
     fn open(&mut self, id: FileId, path: &str, mode: OpenMode) -> io::Result<FileOutput> {

@@ -209,6 +209,12 @@ impl Recovery {
         self.disk.is_aof_truncated
     }
 
+    /// Whether the previous process has fsynced this AOF in a clean shutdown.
+    pub(crate) fn was_aof_closed(&self) -> bool {
+        self.disk.shutdown(Some(DataFile::Aof)) == Shutdown::Saved
+            && self.disk.was_unchanged(DataFile::Aof)
+    }
+
     /// Whether the loaded file is as the previous process left it.
     pub(crate) fn is_unchanged(&self) -> bool {
         self.loaded.is_some_and(|file| self.disk.was_unchanged(file))

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 /// The visible and the persisted bytes of one file.
 #[derive(Clone, Default)]
-pub(super) struct Content {
+pub(crate) struct Content {
     visible: Vec<u8>,
     /// The bytes known to be on stable storage.
     persisted: Vec<u8>,
@@ -22,13 +22,29 @@ impl Content {
     }
 
     /// What programs read.
-    pub(super) fn bytes(&self) -> &[u8] {
+    pub(crate) fn bytes(&self) -> &[u8] {
         &self.visible
     }
 
     /// Writes at the end.
-    pub(super) fn append(&mut self, bytes: &[u8]) {
+    pub(crate) fn append(&mut self, bytes: &[u8]) {
         self.visible.extend_from_slice(bytes);
+    }
+
+    /// Overwrites bytes, which the next sync then covers again.
+    pub(super) fn write_at(&mut self, offset: usize, bytes: &[u8]) {
+        let end = offset + bytes.len();
+        if self.visible.len() < end {
+            self.visible.resize(end, 0);
+        }
+        self.visible[offset..end].copy_from_slice(bytes);
+        self.append_only &= self.visible.starts_with(&self.persisted);
+        if let Some(range) = &mut self.failed_range
+            && offset <= range.start
+        {
+            range.start = range.start.max(end);
+        }
+        self.failed_range.take_if(|range| range.start >= range.end);
     }
 
     /// Truncates or zero-extends the file.
@@ -57,7 +73,7 @@ impl Content {
     }
 
     /// Marks all unpersisted bytes as lost by a failed fsync.
-    pub(super) fn fail_sync(&mut self) {
+    pub(crate) fn fail_sync(&mut self) {
         let from = if self.append_only { self.persisted.len() } else { 0 };
         let from = self.failed_range.take().map_or(from, |range| range.start.min(from));
         self.failed_range = Some(from..self.visible.len()).filter(|range| !range.is_empty());
@@ -104,6 +120,18 @@ mod tests {
             left.bytes().len()
         });
         assert!(lengths.min() == Some(3) && content.persisted == b"one");
+    }
+
+    #[test]
+    fn bytes_that_are_written_again_survive_a_failed_sync() {
+        let mut content = Content::durable(b"one".into());
+        content.append(b"twosix");
+        content.fail_sync();
+        content.sync(9);
+        content.write_at(0, b"onetwo");
+        content.sync(9);
+        content.crash(&mut SimRng::new(1));
+        assert_eq!(content.bytes(), b"onetwo\0\0\0");
     }
 
     #[test]

@@ -36,8 +36,7 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        let (config, ids) = (&self.config.aof, &mut self.file_ids);
-        let action = self.files.aof_mut().step(ticket, result, config, ids, now, out);
+        let action = self.files.aof_mut().step(ticket, result, &self.config.aof, now, out);
         if self.files.aof_mut().take_manifest_touched() {
             self.recovery.file_replaced(DataFile::Aof, &self.config, out);
         }

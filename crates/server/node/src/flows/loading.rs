@@ -77,6 +77,10 @@ impl Node {
             return self.on_damaged_file_done(result, now, out);
         }
         let Some(mut loading) = self.files.take_loading() else { return };
+        if let Some(chunk) = loading.chunk(ticket, result) {
+            let was_closed = self.recovery.was_aof_closed();
+            self.files.aof_mut().on_chunk_loaded(&chunk, was_closed, &self.config.aof, out);
+        }
         let loaded = loading.step(ticket, result, &self.config.rdb, out);
         self.handle_load_result(loading, loaded, now, out);
     }

@@ -163,8 +163,6 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        let (config, ids) = (&self.config.aof, &mut self.file_ids);
-        self.files.aof_mut().remember_failed_fsync(ticket, result, config, ids, out);
         if !self.recovery.file_step(ticket, result, out) {
             return;
         }

@@ -13,11 +13,11 @@ mod backpressure;
 mod checksums;
 mod dir_check;
 mod discovery;
-mod fsync_marker;
 mod info;
 pub(crate) mod offset_annotation;
 mod op_sequence;
 mod rewrite;
+mod write_back;
 mod writer;
 
 use super::{Sizes, TruncatedFile};
@@ -28,7 +28,6 @@ use crate::replication_stream::ReplicationStream;
 use backpressure::Pressure;
 pub(crate) use dir_check::{DirCheckResult, DirChecks};
 use discovery::{Discovered, Discovery};
-use fsync_marker::FsyncMarker;
 use machine::{
     FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, LogWait, Now, OpenMode, Out,
     Ticket,
@@ -38,6 +37,8 @@ pub(crate) use rewrite::RewriteStatus;
 use rewrite::{Rewrite, RewriteStats};
 use store::aof::Manifest;
 use store::table::Hash;
+pub(crate) use write_back::LoadedChunk;
+use write_back::WriteBack;
 use writer::{AofWriter, FsyncPolicy, WriteOutcome};
 
 /// What the server is doing, as far as that decides when the AOF is written and fsynced.
@@ -64,7 +65,7 @@ pub(crate) struct Aof {
     fsync_always: bool,
     /// The error that keeps the AOF from being written.
     write_error: Option<String>,
-    fsync_marker: FsyncMarker,
+    write_back: WriteBack,
     /// The fsync that a shutdown or its restart record waits for.
     final_sync: Option<Ticket>,
     /// The files were found without a manifest, which has yet to be written.
@@ -183,6 +184,22 @@ impl Aof {
         (self.manifest, self.is_unlisted) = (Manifest::default(), false);
     }
 
+    /// Takes a chunk that is being loaded, to [write it back](write_back). `was_closed`: the
+    /// previous process has fsynced the files in a clean shutdown.
+    pub(crate) fn on_chunk_loaded(
+        &mut self,
+        chunk: &LoadedChunk<'_>,
+        was_closed: bool,
+        config: &config::Aof,
+        out: &mut Out,
+    ) {
+        if self.is_starting() && !self.manifest.is_empty() {
+            let mut increments = self.manifest.increments.iter();
+            let is_base = increments.all(|file| config.path(&file.name) != chunk.path);
+            self.write_back.add(chunk, is_base || was_closed, out);
+        }
+    }
+
     /// Prepares the AOF for appending after loading. Without an existing AOF, the first base file
     /// is a copy of `dump` (the RDB file that was loaded), or else the bytes in `empty`.
     pub(crate) fn open(
@@ -219,11 +236,9 @@ impl Aof {
             ops.push(FileOp::Rename { to: config.path(&from), from });
         }
         // If the previous process was killed, data that was readable may not be fsynced yet.
-        for part in found.parts() {
-            let path = config.path(&part.name);
-            ops.push(FileOp::Open { file, path, mode: OpenMode::Append });
-            ops.push(FileOp::Sync { file });
-            ops.push(FileOp::Close { file });
+        if !found.is_empty() {
+            let paths = found.parts().map(|part| config.path(&part.name)).collect();
+            ops.extend(write_back::fsync_files(paths, file, config));
         }
         if self.manifest.increments.is_empty() {
             let path = config.path(self.manifest.add_increment(&config.filename));
@@ -261,12 +276,12 @@ impl Aof {
         ticket: Ticket,
         result: &Result<FileOutput, FileError>,
         config: &config::Aof,
-        ids: &mut FileIds,
         now: Now,
         out: &mut Out,
     ) -> AofAction {
-        self.remember_failed_fsync(ticket, result, config, ids, out);
-        if self.final_sync == Some(ticket) {
+        if self.write_back.step(ticket, result) {
+            return AofAction::Wait;
+        } else if self.final_sync == Some(ticket) {
             return AofAction::Exit;
         } else if self.final_sync.is_some() && self.is_starting() {
             // A server that began to serve now would replace the record of its last shutdown.
@@ -277,18 +292,14 @@ impl Aof {
                 WriteOutcome::Foreign => {}
                 WriteOutcome::Done => return AofAction::Wait,
                 WriteOutcome::Failed(why) => return self.fail(why, out),
-                WriteOutcome::FsyncFailed(why) => {
-                    self.fsync_marker.set(ids.next(), config, out);
-                    return self.fail(why, out);
-                }
             }
         }
         match &mut self.stage {
             Stage::Discovering(finding) => match finding.step(ticket, result, config, out) {
                 Discovered::Foreign => AofAction::Foreign,
                 Discovered::Pending => AofAction::Wait,
-                Discovered::Listed(marker) => {
-                    self.fsync_marker = marker;
+                Discovered::Listed(write_back) => {
+                    self.write_back = write_back;
                     AofAction::Wait
                 }
                 Discovered::Unlisted(manifest) => {
@@ -328,21 +339,18 @@ impl Aof {
                 AofAction::Wait
             }
             Stage::Opening(chain, file) => {
-                let (file, step) = (*file, chain.step(ticket, result, out));
+                let file = *file;
+                // File operations complete in order, so every chunk has been written by now.
+                if let Some(error) = self.write_back.error().cloned() {
+                    let why = format!("cannot write the loaded data back: {error}");
+                    return self.open_failed(why, file, &Err(error), out);
+                }
+                let step = chain.step(ticket, result, out);
                 self.manifest_touched |= matches!(step, Step::Done(_) | Step::Failed(_));
                 match step {
                     Step::Foreign => AofAction::Foreign,
                     Step::Pending => AofAction::Wait,
-                    Step::Failed(why) => {
-                        if chain.pending_fsync().is_some() {
-                            self.fsync_marker.set(ids.next(), config, out);
-                        }
-                        self.open_failed(why, file, result, out)
-                    }
-                    Step::Done(_) if self.fsync_marker.is_set() => {
-                        let why = "an fsync failed before this process started";
-                        self.open_failed(why.into(), file, result, out)
-                    }
+                    Step::Failed(why) => self.open_failed(why, file, result, out),
                     Step::Done(size) => {
                         self.size_before = self.size_before.saturating_sub(size);
                         let writer = AofWriter::new(file, size, self.batches, now.mono);
@@ -358,20 +366,6 @@ impl Aof {
                 action
             }
             Stage::Off | Stage::Loading | Stage::LoadingSingle => AofAction::Foreign,
-        }
-    }
-
-    /// Handles a completed file operation, which may be the last fsync of a file.
-    pub(crate) fn remember_failed_fsync(
-        &mut self,
-        ticket: Ticket,
-        result: &Result<FileOutput, FileError>,
-        config: &config::Aof,
-        ids: &mut FileIds,
-        out: &mut Out,
-    ) {
-        if self.fsync_marker.take_watched(ticket) && result.is_err() {
-            self.fsync_marker.set(ids.next(), config, out);
         }
     }
 
@@ -431,7 +425,7 @@ impl Aof {
     fn drop_writer(&mut self, out: &mut Out) {
         if let Some(writer) = self.writer.take() {
             self.batches = writer.next() - 1;
-            writer.close(&mut self.fsync_marker, out);
+            writer.close(out);
         }
     }
 
@@ -522,8 +516,7 @@ impl Aof {
         self.exit_deferred
     }
 
-    /// Starts the fsyncs that the exit has to wait for, so that a failure is not lost with the
-    /// process. Returns whether there was a need for any.
+    /// Starts the fsyncs that the exit has to wait for. Returns whether there was a need for any.
     pub(crate) fn sync_before_exit(
         &mut self,
         config: &config::Aof,
@@ -536,8 +529,7 @@ impl Aof {
         }
         let is_dirty = |writer: &&mut AofWriter| !writer.is_synced() || writer.is_behind(stream);
         if let Some(writer) = self.writer.as_mut().filter(is_dirty) {
-            let marker = &mut self.fsync_marker;
-            self.final_sync = Some(writer.finish(stream, FileOwner::Aof, marker, out));
+            self.final_sync = Some(writer.finish(stream, FileOwner::Aof, out));
         } else if self.is_starting() {
             self.sync_found_files(config, ids, out);
         }
@@ -546,19 +538,11 @@ impl Aof {
 
     /// If the previous process was killed, its last writes may not be on disk yet.
     fn sync_found_files(&mut self, config: &config::Aof, ids: &mut FileIds, out: &mut Out) {
-        if let Stage::Opening(chain, _) = &self.stage
-            && let Some(fsync) = chain.pending_fsync()
-        {
-            self.fsync_marker.watch(fsync);
-        }
-        let is_single = matches!(self.stage, Stage::LoadingSingle);
-        for path in if is_single { vec![config.filename.clone()] } else { self.parts(config) } {
-            let file = ids.next();
+        for increment in &self.manifest.increments {
+            let (file, path) = (ids.next(), config.path(&increment.name));
             // Opening it for appending would create a missing file.
             FileOwner::Unawaited.submit(FileOp::Open { file, path, mode: OpenMode::Read }, out);
-            let fsync = FileOwner::Aof.submit(FileOp::Sync { file }, out);
-            self.fsync_marker.watch(fsync);
-            self.final_sync = Some(fsync);
+            self.final_sync = Some(FileOwner::Aof.submit(FileOp::Sync { file }, out));
         }
     }
 
@@ -566,7 +550,7 @@ impl Aof {
     pub(crate) fn finish(&mut self, stream: &ReplicationStream, out: &mut Out) {
         if let Some(writer) = &mut self.writer {
             out.log(Level::Notice, format_args!("Calling fsync() on the AOF file."));
-            writer.finish(stream, FileOwner::Unawaited, &mut self.fsync_marker, out);
+            writer.finish(stream, FileOwner::Unawaited, out);
         }
     }
 
@@ -574,16 +558,15 @@ impl Aof {
     /// for the returned ticket.
     pub(crate) fn sync_all(&mut self, stream: &ReplicationStream, out: &mut Out) -> Option<Ticket> {
         let on = self.is_on();
-        let (writer, marker) = (self.writer.as_mut().filter(|_| on), &mut self.fsync_marker);
-        self.final_sync =
-            writer.map(|writer| writer.finish(stream, FileOwner::Recovery, marker, out));
+        let writer = self.writer.as_mut().filter(|_| on);
+        self.final_sync = writer.map(|writer| writer.finish(stream, FileOwner::Recovery, out));
         self.final_sync
     }
 
     /// Disables the AOF and leaves its files in place.
     pub(crate) fn stop(&mut self, stream: &ReplicationStream, out: &mut Out) {
         if let Some(writer) = &mut self.writer {
-            writer.finish(stream, FileOwner::Aof, &mut self.fsync_marker, out);
+            writer.finish(stream, FileOwner::Aof, out);
         }
         self.drop_writer(out);
         match std::mem::take(&mut self.rewrite) {

@@ -4,6 +4,7 @@
 //! AOF commands are returned to the node, which executes them.
 
 use super::RecentStream;
+use super::aof::LoadedChunk;
 use super::aof_gaps::GapCheck;
 use super::aof_replay::{AofReplay, FileEnd};
 use super::load_error::{LoadFailure, RejectedCommand};
@@ -225,6 +226,18 @@ impl Loading {
                 len,
             ));
         }
+    }
+
+    /// The bytes that a completed file operation has read, if the next step loads them.
+    pub(crate) fn chunk<'a>(
+        &'a self,
+        ticket: Ticket,
+        result: &'a Result<FileOutput, FileError>,
+    ) -> Option<LoadedChunk<'a>> {
+        let Ok(FileOutput::Bytes(bytes)) = result else { return None };
+        let is_next = self.tickets.front().is_some_and(|(first, _)| *first == ticket);
+        let offset = self.sizes.read - self.part.before;
+        is_next.then_some(LoadedChunk { path: &self.part.path, offset, bytes })
     }
 
     /// Handles a completed file operation.

@@ -5,8 +5,9 @@ use config::Aof;
 use machine::Span;
 
 const MANIFEST: &str = "appendonlydir/appendonly.aof.manifest";
+const INCREMENT: &str = "appendonlydir/appendonly.aof.1.incr.aof";
 /// Later releases have to recognise this name.
-const MARKER: &str = "appendonlydir/appendonly.aof.fsync-failed";
+const MARKER: &str = "appendonlydir/appendonly.aof.fsync-pending";
 
 fn server(seed: u64) -> Deployment {
     let mut d = Deployment::loaded(seed, 1, |config| {
@@ -98,12 +99,41 @@ fn the_last_fsync_of_an_aof_that_is_turned_off_is_remembered_too() {
 }
 
 #[test]
-fn the_marker_of_a_failed_fsync_causes_one_rewrite() {
+fn a_process_that_dies_before_it_sees_its_fsync_fail_loses_nothing() {
+    for has_record in [false, true] {
+        let mut d = server(1);
+        if has_record {
+            // A replica has a restart record, which describes a clean shutdown afterwards.
+            d.ask_all(0, &["REPLICAOF 10.9.9.9 1", "REPLICAOF NO ONE"]);
+            d.shut_down(0, "SHUTDOWN");
+            d.restart(0);
+            d.wait(0, "loading", "0");
+        }
+        d.ask_all(0, &["CONFIG SET appendfsync no", "SET unsynced 1"]);
+        d.world.kill(d.machines[0]);
+        d.world.fail_writeback(d.hosts[0], INCREMENT);
+        d.restart(0);
+        assert_durable(&mut d);
+        assert_eq!(d.ask(0, "GET unsynced"), "1");
+        assert_eq!(d.logged(0, "AOF rewrite"), 0);
+    }
+}
+
+#[test]
+fn a_copied_base_whose_first_fsync_fails_is_not_trusted_by_the_next_process() {
     let mut d = server(1);
-    d.world.write_file(d.hosts[0], MARKER, b"");
+    d.ask(0, "BGREWRITEAOF");
+    d.world.run_for(Span::secs(1));
+    d.world.kill(d.machines[0]);
+    d.world.replace_by_unsynced_copy(d.hosts[0], "appendonlydir/appendonly.aof.2.base.rdb");
+    d.world.fail_disk(d.hosts[0], true);
+    d.start_again(0);
+    d.world.run_for(Span::secs(1));
+    d.world.kill(d.machines[0]);
+    assert!(d.world.file(d.hosts[0], MARKER).is_some());
+    d.world.fail_disk(d.hosts[0], false);
     d.restart(0);
     assert_durable(&mut d);
-    assert_eq!(d.logged(0, "Background AOF rewrite finished successfully"), 1);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Finds the files that make up the AOF at startup.
 
-use super::fsync_marker::FsyncMarker;
 use super::op_sequence::{OpSequence, Step};
+use super::write_back::WriteBack;
 
 use crate::file_owner::FileOwner;
 use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket};
@@ -57,7 +57,7 @@ pub(super) enum Discovered {
     Foreign,
     Pending,
     /// The directory has been listed, and the search goes on.
-    Listed(FsyncMarker),
+    Listed(WriteBack),
     /// No append-only file.
     Nothing,
     /// The files of this manifest.
@@ -160,7 +160,7 @@ impl Discovery {
         self.bases = numbered_files(names, &[".base.rdb", ".base.aof"], config);
         self.increments = numbered_files(names, &[".incr.aof"], config);
         self.stage = open_manifest(self.file, config, out);
-        Discovered::Listed(FsyncMarker::among(names, config))
+        Discovered::Listed(WriteBack::new(names, config))
     }
 
     /// Reads the manifest, unless it is too long: a part of it could be valid, and lack files.

@@ -11,7 +11,6 @@ pub(super) struct OpSequence {
     ticket: Ticket,
     /// Describes the current operation, for the error message.
     operation: String,
-    is_at_fsync: bool,
     /// The length of the last file that was opened.
     opened: u64,
     /// "Not found" errors are ignored.
@@ -40,7 +39,6 @@ impl OpSequence {
             ops: ops.into_iter().collect(),
             ticket: Ticket(0),
             operation: String::new(),
-            is_at_fsync: false,
             opened: 0,
             lenient: false,
         };
@@ -59,14 +57,8 @@ impl OpSequence {
         self.ops.is_empty()
     }
 
-    /// The ticket of the current operation, if that is an fsync.
-    pub(super) fn pending_fsync(&self) -> Option<Ticket> {
-        self.is_at_fsync.then_some(self.ticket)
-    }
-
     fn next(&mut self, out: &mut Out) -> bool {
         let Some(op) = self.ops.pop_front() else { return false };
-        self.is_at_fsync = matches!(op, FileOp::Sync { .. });
         self.operation = match &op {
             FileOp::Open { path, .. } => format!("open {path}"),
             FileOp::Replace { path, .. } => format!("write {path}"),

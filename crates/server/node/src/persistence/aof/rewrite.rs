@@ -331,14 +331,14 @@ impl Aof {
                 if let Step::Done(_) = step {
                     self.manifest = cleared;
                 }
-                self.rewritten(size, config, now.mono, out);
+                self.rewritten(size, now.mono, out);
             }
             (other, _) => self.rewrite = other,
         }
         AofAction::Wait
     }
 
-    fn rewritten(&mut self, base: u64, config: &config::Aof, now: Instant, out: &mut Out) {
+    fn rewritten(&mut self, base: u64, now: Instant, out: &mut Out) {
         self.size_before = base;
         self.size_after_rewrite = self.size();
         self.rewrites.failures = 0;
@@ -352,7 +352,6 @@ impl Aof {
         } else {
             self.stage = Stage::On;
         }
-        self.fsync_marker.clear(config, out);
         if self.write_error.take().is_some() {
             let text = "AOF write error looks solved, the server can write again.";
             out.log(Level::Warning, format_args!("{text}"));

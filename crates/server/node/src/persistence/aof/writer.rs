@@ -5,7 +5,6 @@
 //! `appendfsync`.
 
 use super::checksums::Checksums;
-use super::fsync_marker::FsyncMarker;
 use super::offset_annotation::{self, Position};
 use crate::file_owner::FileOwner;
 use crate::replication_stream::ReplicationStream;
@@ -45,6 +44,8 @@ pub(super) struct AofWriter {
     /// The previous incremental file and its end. It must be fsynced before the current one is
     /// written.
     retired: Option<(FileId, BatchEnd)>,
+    /// The fsync of the retired file that [`AofWriter::finish`] has submitted.
+    retired_sync: Option<Ticket>,
     buffer: Buffer,
     /// A file switch is pending. Once this batch is fsynced, little is left to wait for.
     switch_after: Option<u64>,
@@ -101,8 +102,6 @@ pub(super) enum WriteOutcome {
     Foreign,
     Done,
     Failed(String),
-    /// Unlike after a failed write, the file may now differ from its data on the disk.
-    FsyncFailed(String),
 }
 
 impl AofWriter {
@@ -124,6 +123,7 @@ impl AofWriter {
             appends: VecDeque::new(),
             sync: None,
             retired: None,
+            retired_sync: None,
             buffer: Buffer::default(),
             switch_after: None,
             since: now,
@@ -148,10 +148,7 @@ impl AofWriter {
     }
 
     /// Closes the files.
-    pub(super) fn close(self, marker: &mut FsyncMarker, out: &mut Out) {
-        if let Some(sync) = self.sync {
-            marker.watch(sync.ticket);
-        }
+    pub(super) fn close(self, out: &mut Out) {
         let retired = self.retired.map(|(file, _)| file);
         for file in retired.into_iter().chain([self.file]) {
             FileOwner::Aof.submit(FileOp::Close { file }, out);
@@ -440,18 +437,15 @@ impl AofWriter {
         &mut self,
         stream: &ReplicationStream,
         owner: FileOwner,
-        marker: &mut FsyncMarker,
         out: &mut Out,
     ) -> Ticket {
         self.write(stream, None, out);
         self.append_checksum(out);
         if let Some((file, _)) = self.retired {
-            marker.watch(FileOwner::Aof.submit(FileOp::Sync { file }, out));
+            self.retired_sync = Some(FileOwner::Aof.submit(FileOp::Sync { file }, out));
         }
         self.release(out);
-        let last = owner.submit(FileOp::Sync { file: self.file }, out);
-        marker.watch(last);
-        last
+        owner.submit(FileOp::Sync { file: self.file }, out)
     }
 
     /// Handles a completed file operation.
@@ -461,9 +455,14 @@ impl AofWriter {
         result: &Result<FileOutput, FileError>,
         out: &mut Out,
     ) -> WriteOutcome {
+        if let Err(error) = result
+            && self.retired_sync == Some(ticket)
+        {
+            return WriteOutcome::Failed(error.to_string());
+        }
         if let Some(sync) = self.sync.take_if(|sync| sync.ticket == ticket) {
             if let Err(error) = result {
-                return WriteOutcome::FsyncFailed(error.to_string());
+                return WriteOutcome::Failed(error.to_string());
             }
             self.synced = self.synced.max(sync.upto);
             // An fsync that started before the file's last batch does not count.
