@@ -6,7 +6,7 @@ use crate::wait::{or_panic, try_until};
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::thread::{self, JoinHandle};
@@ -225,14 +225,19 @@ fn drain(pipe: Option<impl Read + Send + 'static>) -> JoinHandle<io::Result<Vec<
 
 /// Whether a process has a listening IPv4 socket on a port, in its own network namespace.
 fn listens(pid: u32, port: u16) -> bool {
-    let table = fs::read_to_string(format!("/proc/{pid}/net/tcp")).unwrap_or_default();
+    let Ok(table) = File::open(format!("/proc/{pid}/net/tcp")) else { return false };
     let port = format!(":{port:04X}");
-    let listener = |line: &str| {
+    let mut sockets = Vec::new();
+    for line in BufReader::new(table).lines().skip(1).map_while(Result::ok) {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let is_match = words.len() > 9 && words[1].ends_with(&port) && words[3] == "0A";
-        is_match.then(|| PathBuf::from(format!("socket:[{}]", words[9])))
-    };
-    let sockets: Vec<PathBuf> = table.lines().filter_map(listener).collect();
+        // The listening sockets come first. Formatting the others, of which the tests leave tens
+        // of thousands in TIME_WAIT, would take the kernel most of the tests' time.
+        if words.get(3) != Some(&"0A") {
+            break;
+        } else if words.len() > 9 && words[1].ends_with(&port) {
+            sockets.push(PathBuf::from(format!("socket:[{}]", words[9])));
+        }
+    }
     let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     descriptors.filter_map(|fd| fs::read_link(fd.path()).ok()).any(|to| sockets.contains(&to))
 }
