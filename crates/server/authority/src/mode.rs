@@ -1,57 +1,106 @@
 //! A server's relation to lossless mode and to its deployment, and the only function that changes
 //! it. Directives and files are inputs; [`Mode::requirement`] is the result.
 //!
-//! | replication | `RequireLossless` | `DropLossless` | `Enroll` | `LeaveShard` |
-//! |---|---|---|---|---|
-//! | asynchronous | founding | | enrolled | |
-//! | founding | | asynchronous, unless a member | enrolled | |
-//! | enrolled | | | | founding |
+//! ```text
+//!                 Declare                      Join             Enroll
+//! Asynchronous ◄───────────► Declared ───────────────► Spare ◄──────────► InShard
+//!                Undeclare      ▲  │      Join                LeaveShard     ▲
+//!                               │  └─────────────────► Founder ──────────────┘
+//!                               └── Forget, from any member          Enroll
+//! ```
 //!
-//! | placement | `Declare` | `FindHistory` | `MeetDeployment` | `Join` | `Forget` |
-//! |---|---|---|---|---|---|
-//! | undeclared | unknown, or in use | | | member, or founder | |
-//! | unknown | | in use | waiting | member, or founder | |
-//! | in use | | | waiting | member, or founder | |
-//! | waiting | | | | member, or founder | |
-//! | member, founder | | | | member, or founder | in use, or unknown |
-//!
-//! An empty cell changes nothing. A member is never asynchronous, an undeclared server always is,
-//! and an enrolled server is never a founder. `Supersede` applies in any state, and only `Readmit`
-//! and `Forget` undo it.
+//! The node reports most inputs again at each step, so an input that is already true changes
+//! nothing. An input that makes an asynchronous server lossless is a bug, and panics. `Supersede`
+//! applies in any state, and only `Readmit` and `Forget` undo it.
 
-/// The mode of a server. Every process starts asynchronous and undeclared.
+/// The mode of a server. Every process starts asynchronous.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Mode {
-    replication: Replication,
-    placement: Placement,
+    state: State,
     supersession: Option<Supersession>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-enum Replication {
+enum State {
+    /// It has no `deployment-*` directives, and works as Redis does.
     #[default]
     Asynchronous,
-    /// It must be lossless, and is in no shard.
-    Founding,
-    /// It is in a shard.
-    Enrolled,
+    /// It has them, and the manager has not admitted it yet.
+    Declared(Origin, Replication),
+    /// A member that is in no shard.
+    Spare,
+    /// A member that the manager has told to found the first shard.
+    Founder,
+    /// A member that has the record of a shard.
+    InShard,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-enum Placement {
-    /// It has no `deployment-*` directives.
-    #[default]
-    Undeclared,
+/// What a server that awaits its admission knows about itself and its peers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Origin {
     /// It has just started or has no data, and has not seen a serving deployment among its peers.
     Unknown,
     /// It was in use before it had the directives, and serves as before until it is adopted.
     InUse,
     /// It has seen a serving deployment, and waits to be admitted.
     Waiting,
-    /// It has joined.
-    Member,
-    /// It has joined, and the manager has told it to found the first shard.
-    Founder,
+}
+
+/// How such a server replicates.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Replication {
+    Asynchronous,
+    /// It must be lossless, and is in no shard.
+    Founding,
+    /// It has the record of a shard, from its files or from its primary.
+    Enrolled,
+}
+
+impl State {
+    fn after(self, change: ModeChange) -> State {
+        use ModeChange::{Declare, Enroll, Forget, Join, LeaveShard, RequireLossless};
+        use State::{Asynchronous, Declared, Founder, InShard, Spare};
+        match (self, change) {
+            (InShard | Declared(_, Replication::Enrolled), Join { .. }) => InShard,
+            (_, Join { is_founder: true }) => Founder,
+            (_, Join { is_founder: false }) => Spare,
+            (Asynchronous, Declare { is_running }) => {
+                let origin = if is_running { Origin::InUse } else { Origin::Unknown };
+                Declared(origin, Replication::Asynchronous)
+            }
+            (Asynchronous, RequireLossless | Enroll) => panic!("{change:?} without a deployment"),
+            (Declared(origin, replication), _) => {
+                State::declared_after(origin, replication, change)
+            }
+            (Spare | Founder, Enroll) => InShard,
+            (InShard, LeaveShard) => Spare,
+            (Spare | Founder | InShard, Forget { is_spare }) => {
+                let origin = if is_spare { Origin::Unknown } else { Origin::InUse };
+                Declared(origin, Replication::Asynchronous)
+            }
+            // In particular, only `Forget` makes a member asynchronous.
+            (Asynchronous | Spare | Founder | InShard, _) => self,
+        }
+    }
+
+    fn declared_after(origin: Origin, replication: Replication, change: ModeChange) -> State {
+        use ModeChange::{DropLossless, Enroll, FindHistory, Forget, LeaveShard};
+        use ModeChange::{MeetDeployment, RequireLossless, Undeclare};
+        use Replication::{Asynchronous, Enrolled, Founding};
+        match (replication, change) {
+            (Asynchronous | Founding, Undeclare) => State::Asynchronous,
+            (Asynchronous, RequireLossless) | (Enrolled, LeaveShard) => {
+                State::Declared(origin, Founding)
+            }
+            (Founding, DropLossless) | (_, Forget { .. }) => State::Declared(origin, Asynchronous),
+            (_, Enroll) => State::Declared(origin, Enrolled),
+            (_, FindHistory) if origin == Origin::Unknown => {
+                State::Declared(Origin::InUse, replication)
+            }
+            (_, MeetDeployment) => State::Declared(Origin::Waiting, replication),
+            _ => State::Declared(origin, replication),
+        }
+    }
 }
 
 /// Why a server has stopped for good. It keeps its files.
@@ -149,11 +198,7 @@ pub enum Requirement {
 impl Mode {
     /// Applies a change.
     pub fn change(&mut self, change: ModeChange) {
-        self.placement = self.placement_after(change);
-        self.replication = self.replication_after(change);
-        if self.replication == Replication::Enrolled && self.placement == Placement::Founder {
-            self.placement = Placement::Member;
-        }
+        self.state = self.state.after(change);
         self.supersession = match change {
             // A later cause says more: a recovery can readmit only a server of the first kind.
             ModeChange::Supersede(cause) => match self.supersession {
@@ -163,80 +208,44 @@ impl Mode {
             ModeChange::Readmit | ModeChange::Forget { .. } => None,
             _ => self.supersession,
         };
-        assert!(self.is_lossless() || !self.is_member(), "an asynchronous member after {change:?}");
-        assert!(self.is_declared() || !self.is_lossless(), "no deployment after {change:?}");
-    }
-
-    fn placement_after(self, change: ModeChange) -> Placement {
-        use ModeChange::{Declare, FindHistory, Forget, Join, MeetDeployment, Undeclare};
-        use Placement::{Founder, InUse, Member, Undeclared, Unknown, Waiting};
-        let is_enrolled = self.replication == Replication::Enrolled;
-        match (self.placement, change) {
-            (Undeclared, Declare { is_running: false }) => Unknown,
-            (Undeclared, Declare { is_running: true }) | (Unknown, FindHistory) => InUse,
-            (Unknown | InUse, MeetDeployment) => Waiting,
-            (Unknown | InUse | Waiting, Undeclare) if !is_enrolled => Undeclared,
-            (_, Join { is_founder: true }) => Founder,
-            (_, Join { is_founder: false }) => Member,
-            (Member | Founder, Forget { is_spare: true }) => Unknown,
-            (Member | Founder, Forget { is_spare: false }) => InUse,
-            (unchanged, _) => unchanged,
-        }
-    }
-
-    fn replication_after(self, change: ModeChange) -> Replication {
-        use ModeChange::{DropLossless, Enroll, Forget, Join};
-        use ModeChange::{LeaveShard, RequireLossless, Undeclare};
-        use Replication::{Asynchronous, Enrolled, Founding};
-        match (self.replication, change) {
-            (Asynchronous, RequireLossless) | (Enrolled, LeaveShard) => Founding,
-            (Asynchronous, Join { .. }) => Founding,
-            (Founding, DropLossless | Undeclare) if !self.is_member() => Asynchronous,
-            (_, Enroll) => Enrolled,
-            (_, Forget { .. }) => Asynchronous,
-            (unchanged, _) => unchanged,
-        }
     }
 
     /// Decides what the server needs. Only the cases that are listed as needing nothing accept
     /// writes without a lease.
     #[inline]
     pub fn requirement(self, position: Position) -> Requirement {
-        use Placement::{Founder, InUse, Undeclared};
         use Replication::{Asynchronous, Enrolled, Founding};
         let Position { is_replica, is_clustered, has_slots } = position;
-        match (self.replication, self.placement) {
+        match self.state {
             _ if self.supersession.is_some() => Requirement::Operator,
             _ if is_replica => Requirement::Nothing,
-            (Enrolled, _) => Requirement::Lease,
-            (Asynchronous, Undeclared | InUse) => Requirement::Nothing,
+            State::InShard | State::Declared(_, Enrolled) => Requirement::Lease,
+            State::Asynchronous | State::Declared(Origin::InUse, Asynchronous) => {
+                Requirement::Nothing
+            }
             // A cluster node's slots are its role, and without any it has no key to write.
-            (Asynchronous, _) if is_clustered => Requirement::Nothing,
-            (Founding, _) if is_clustered && !has_slots => Requirement::Nothing,
-            (Founding, _) if is_clustered => Requirement::Shard,
-            (Founding, Founder) => Requirement::Shard,
-            _ => Requirement::Placement,
+            State::Declared(_, Asynchronous) if is_clustered => Requirement::Nothing,
+            _ if is_clustered && !has_slots => Requirement::Nothing,
+            State::Spare | State::Declared(_, Founding) if is_clustered => Requirement::Shard,
+            State::Founder => Requirement::Shard,
+            State::Spare | State::Declared(..) => Requirement::Placement,
         }
     }
 
     /// The value of the directive `lossless`.
     pub fn is_lossless(self) -> bool {
-        self.replication != Replication::Asynchronous
+        !matches!(self.state, State::Asynchronous | State::Declared(_, Replication::Asynchronous))
     }
 
     /// Whether the server has the `deployment-*` directives.
     #[inline]
     pub fn is_declared(self) -> bool {
-        self.placement != Placement::Undeclared
+        self.state != State::Asynchronous
     }
 
     /// Whether it has not joined its deployment, and was in use before it had the directives.
     pub fn awaits_adoption(self) -> bool {
-        self.placement == Placement::InUse
-    }
-
-    fn is_member(self) -> bool {
-        matches!(self.placement, Placement::Member | Placement::Founder)
+        matches!(self.state, State::Declared(Origin::InUse, _))
     }
 
     /// Why the server has stopped for good, if it has.
@@ -313,6 +322,12 @@ mod tests {
             }
             checked += 1;
         }
+    }
+
+    #[test]
+    #[should_panic(expected = "Enroll without a deployment")]
+    fn an_asynchronous_server_cannot_enter_a_shard() {
+        after(&[Enroll]);
     }
 
     #[test]
