@@ -114,15 +114,16 @@ fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
 /// The simulation steps. They use virtual time, so they run at the lowest priority and do not
 /// disturb tests of real servers.
 fn simulations(output: &File) -> Result<Vec<Step>> {
-    let step = |&(name, mode, count, _): &Mode| {
+    let step = |name, arguments: &str| {
         let mut step = Step::new(name, 30, "nice", "-n 19");
-        step.command.arg(built("sim")).args(mode.split_whitespace());
-        // The same seeds each time: `cargo systest simulation/new-seeds` looks for others.
-        step.command.args(["--seed", "1", "--count", &count.to_string()]);
+        step.command.arg(built("sim")).args(arguments.split_whitespace());
         step.command.stdout(output.try_clone()?).stderr(output.try_clone()?);
         Ok(step)
     };
-    MODES.iter().map(step).collect()
+    // The same seeds each time: `cargo systest simulation/new-seeds` looks for others.
+    let fixed_seeds =
+        |&(name, mode, count, _): &Mode| step(name, &format!("{mode} --seed 1 --count {count}"));
+    MODES.iter().map(fixed_seeds).chain([step("seeds that once failed", "--regressions")]).collect()
 }
 
 /// A program that an earlier step has built.

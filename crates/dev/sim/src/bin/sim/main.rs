@@ -23,6 +23,7 @@ mod partitions;
 mod plan;
 mod proxy_clients;
 mod pubsub;
+mod regressions;
 mod resharder;
 mod run;
 mod runner;
@@ -46,6 +47,7 @@ fn main() -> ExitCode {
                 gossip_cost::run(options.crowd, options.virtual_secs).is_ok()
             }
             None if options.zones > 0 => report(zone_loss::run(options.zones)),
+            None if options.regressions => regressions::run(options.threads),
             None => runner::run(&options),
         },
         Ok(None) => {

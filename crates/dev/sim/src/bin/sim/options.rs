@@ -27,6 +27,7 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
                    linearizability; combines with the options from --outages to --sentinels
   --mixed          different settings per node, reused addresses, restarts on full disks and WAIT;
                    combines with all but --outages
+  --regressions    replay every seed that has failed before
   --transcript     print what happened, with virtual times
   --keep-going     do not stop at a seed that fails
   --marks          print the first seed that reaches each rare path of the control plane
@@ -96,6 +97,7 @@ pub(crate) struct Options {
     pub(crate) count: Option<u64>,
     pub(crate) time: Option<Duration>,
     pub(crate) variant: Variant,
+    pub(crate) regressions: bool,
     pub(crate) transcript: bool,
     pub(crate) keep_going: bool,
     pub(crate) marks: bool,
@@ -118,6 +120,7 @@ impl Options {
                 "-h" | "--help" => return Ok(None),
                 "--lossless" => options.variant.lossless = true,
                 "--mixed" => options.variant.mixed = true,
+                "--regressions" => options.regressions = true,
                 "--transcript" => options.transcript = true,
                 "--keep-going" => options.keep_going = true,
                 "--marks" => options.marks = true,

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 thread_local! {
     /// The seed that this thread is running, for the panic hook.
-    static CURRENT_SEED: Cell<Option<u64>> = const { Cell::new(None) };
+    static CURRENT_SEED: Cell<Option<(u64, Variant)>> = const { Cell::new(None) };
 }
 
 /// What all threads share.
@@ -56,15 +56,7 @@ struct Total {
 
 /// Runs the seeds that the options select, and returns whether all have passed.
 pub(crate) fn run(options: &Options) -> bool {
-    let mode = options.variant;
-    let usual = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |info| {
-        usual(info);
-        if let Some(seed) = CURRENT_SEED.get() {
-            eprintln!("{}", failure_message(seed, mode, "it panicked"));
-        }
-        std::process::exit(1);
-    }));
+    report_seed_of_panic();
     let begun = Instant::now();
     let end = options.count.map_or(u64::MAX, |count| options.first.saturating_add(count));
     let runner = Mutex::new(Runner { next: options.first, end, ..Runner::default() });
@@ -81,6 +73,18 @@ pub(crate) fn run(options: &Options) -> bool {
     !runner.failed
 }
 
+/// Makes a panic print its seed, and end the process.
+pub(crate) fn report_seed_of_panic() {
+    let usual = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |info| {
+        usual(info);
+        if let Some((seed, variant)) = CURRENT_SEED.get() {
+            eprintln!("{}", failure_message(seed, variant, "it panicked"));
+        }
+        std::process::exit(1);
+    }));
+}
+
 /// One thread: a seed after the other.
 fn run_worker(options: &Options, runner: &Mutex<Runner>, begun: Instant) {
     let mode = options.variant;
@@ -94,10 +98,8 @@ fn run_worker(options: &Options, runner: &Mutex<Runner>, begun: Instant) {
             runner.next += 1;
             runner.next - 1
         };
-        CURRENT_SEED.set(Some(seed));
         let ((plan, world, outcome), marks) =
             coverage::observe(options.without, || run_seed(seed, mode));
-        CURRENT_SEED.set(None);
         let mut runner = lock(runner);
         for mark in marks.into_iter().filter(|mark| options.marks && runner.reached.insert(*mark)) {
             println!("{mark:?} is reached by seed {seed}");
@@ -121,10 +123,9 @@ fn run_worker(options: &Options, runner: &Mutex<Runner>, begun: Instant) {
 }
 
 /// Runs one seed and returns its plan as text, its world and its outcome.
-fn run_seed(
-    seed: u64,
-    Variant { mode, lossless, mixed }: Variant,
-) -> (String, World, Outcome<RunStats>) {
+pub(crate) fn run_seed(seed: u64, variant: Variant) -> (String, World, Outcome<RunStats>) {
+    CURRENT_SEED.set(Some((seed, variant)));
+    let Variant { mode, lossless, mixed } = variant;
     let (plan, (world, outcome)) = match mode {
         Mode::Deployments
         | Mode::Operator
@@ -156,11 +157,15 @@ fn run_seed(
     (plan, world, outcome)
 }
 
-fn lock(runner: &Mutex<Runner>) -> std::sync::MutexGuard<'_, Runner> {
-    runner.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+pub(crate) fn lock<T>(shared: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-fn failure_message(seed: u64, Variant { mode, lossless, mixed }: Variant, why: &str) -> String {
+pub(crate) fn failure_message(
+    seed: u64,
+    Variant { mode, lossless, mixed }: Variant,
+    why: &str,
+) -> String {
     let mode = MODES.iter().map(|(option, other)| (*other == mode, *option));
     let options = [(lossless, "--lossless"), (mixed, "--mixed")].into_iter().chain(mode);
     let argument: String =
@@ -270,60 +275,6 @@ mod tests {
         let path = format!("{}/scenarios/{name}", env!("CARGO_MANIFEST_DIR"));
         let text = std::fs::read_to_string(path).expect("a scenario");
         assert_eq!(crate::scenario::play(&text).1, Ok(()));
-    }
-
-    /// What a seed does changes with the code, so these say less over time. The cause of each
-    /// failure has a test of its own where it can be staged, and a rare path has a mark.
-    fn replay(mode: Mode, lossless: bool) -> Vec<RunStats> {
-        let lines = include_str!("../../../regressions.txt").lines();
-        let lines = lines.filter_map(|line| line.split('#').next()).filter(|line| !line.is_empty());
-        let is_wanted =
-            |run: &Options| run.variant.mode == mode && run.variant.lossless == lossless;
-        lines.map(parse).filter(is_wanted).map(|run| pass(run.first, run.variant)).collect()
-    }
-
-    #[test]
-    fn seeds_that_once_failed_pass() {
-        assert!(replay(Mode::Usual, false).len() >= 10);
-    }
-
-    #[test]
-    fn seeds_with_subscribers_that_once_failed_pass() {
-        let mut all = PubSubStats::default();
-        for metrics in replay(Mode::PubSub, false) {
-            all.add(&metrics.tally);
-        }
-        let PubSubStats { heard, redirected, invalidated } = all;
-        assert!(heard > 1000 && redirected > 5 && invalidated > 100, "little happened: {all:?}");
-    }
-
-    #[test]
-    fn seeds_of_the_other_modes_that_once_failed_pass() {
-        let modes = [Mode::Streams, Mode::Proxies, Mode::Outages, Mode::Sentinels];
-        assert!(modes.into_iter().flat_map(|mode| replay(mode, false)).count() > 0);
-    }
-
-    #[test]
-    fn seeds_of_deployments_that_once_failed_pass() {
-        let modes = [Mode::Deployments, Mode::Operator];
-        assert!(modes.into_iter().all(|mode| !replay(mode, false).is_empty()));
-    }
-
-    #[test]
-    fn lossless_seeds_that_once_failed_pass() {
-        let modes = [Mode::Usual, Mode::Outages, Mode::Sentinels];
-        let mut all = LosslessStats::default();
-        for stats in modes.into_iter().flat_map(|mode| replay(mode, true)) {
-            all.add(&stats.lossless);
-        }
-        assert!(all.checked > 1000 && all.timed > 0, "little happened: {all}");
-    }
-
-    #[test]
-    fn seeds_with_atomic_migration_that_once_failed_pass() {
-        let runs =
-            [false, true].into_iter().flat_map(|lossless| replay(Mode::Migrations, lossless));
-        assert!(runs.map(|stats| stats.migrations).sum::<u64>() > 20, "little happened");
     }
 
     /// What once failed has tests of its own in crate `sentinel`.
