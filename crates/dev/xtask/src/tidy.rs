@@ -8,6 +8,7 @@ mod cycles;
 mod dependencies;
 mod doc_links;
 mod layers;
+mod member_state;
 mod module_docs;
 mod ratchet;
 mod size;
@@ -58,6 +59,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut findings = dependencies::check()?;
     for source in &sources {
         banned_words::check(source, &mut findings);
+        member_state::check(source, &mut findings);
         upgrade_markers::check(source, &mut findings);
         if source.path.ends_with(".rs") {
             module_docs::check(source, &mut findings);

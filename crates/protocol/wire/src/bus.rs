@@ -87,7 +87,7 @@ pub mod own_flag {
     /// The sender's data plane is in a long event-loop iteration.
     pub const BUSY: u32 = 4;
     /// The sender's shard is in lossless mode: its witnesses, not votes, decide a failover.
-    pub const LOSSLESS: u32 = 8;
+    pub const ELECTED_EXTERNALLY: u32 = 8;
     /// This PONG does not renew a lease: the sender has voted for, or knows of, a newer claim.
     pub const WITHHELD: u32 = 16;
     /// The sender of this PONG holds a lease from a majority of the voters.

@@ -14,7 +14,7 @@ use crate::election::{Election, ManualFailover, Takeover};
 use crate::epochs::Epochs;
 use crate::lease::{self, Grantor, LeaseHolder};
 use crate::members::{Forgotten, Member, Members, NodeAddress, NodeLabels};
-use crate::message::{Lossless, ToCluster, ToNode};
+use crate::message::{ToCluster, ToNode};
 use crate::ownership::{Handoffs, Slots};
 use crate::recovery::Recovery;
 use crate::rule::{Mark, Rule, Rules};
@@ -260,16 +260,19 @@ impl Cluster {
                 data_age_ms,
                 linked,
                 loading,
-                lossless,
+                external_election,
                 is_last_choice,
-                witnessed_until,
+                external_lease_end,
             } => {
                 self.data.is_last_choice = is_last_choice;
                 self.data.record_report(now, offset, data_age_ms);
-                (self.data.lossless, self.data.witnessed_until) = (lossless, witnessed_until);
+                self.data.external_election = external_election;
+                self.data.external_lease_end = external_lease_end;
                 self.state_reported(now, linked, loading, out);
             }
-            ToCluster::Elected { primary, cause } => self.elected_by_witnesses(now, primary, cause),
+            ToCluster::Elected { primary, cause } => {
+                self.on_elected_externally(now, primary, cause)
+            }
             ToCluster::NotElected { reason } => {
                 self.with_election(now, out, |election, cx| election.on_rejected(&reason, cx))
             }
@@ -317,7 +320,7 @@ impl Cluster {
 
     fn state_reported(&mut self, now: Now, linked: bool, loading: bool, out: &mut Out) {
         self.data.record_link(now, linked);
-        self.members.me_mut().status.is_lossless = self.data.lossless != Lossless::Off;
+        self.members.me_mut().status.is_elected_externally = self.data.external_election.is_on();
         self.set_loading(now, loading, out);
         self.members.me_mut().data.offset = self.data.offset;
         self.advance_manual(now, out);

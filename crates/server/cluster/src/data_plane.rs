@@ -2,8 +2,9 @@
 
 use crate::NodeId;
 use crate::members::NodeAddress;
+use crate::message::ExternalElection;
 use crate::message::Lineage;
-use crate::message::Lossless;
+use crate::topology::SlotRun;
 use crate::version::Version;
 use alloc::sync::Arc;
 use machine::{Instant, Now};
@@ -23,11 +24,11 @@ pub(crate) struct ReplicationState {
     pub(crate) unlinked_since: Option<Instant>,
     /// Whether this replica is still loading and cannot serve.
     pub(crate) loading: bool,
-    pub(crate) lossless: Lossless,
-    /// Whether this in-sync replica is sick or short of memory.
+    pub(crate) external_election: ExternalElection,
+    /// Whether this eligible replica is sick or short of memory.
     pub(crate) is_last_choice: bool,
-    /// When a lossless primary's lease from the witnesses ends.
-    pub(crate) witnessed_until: Instant,
+    /// When the lease of an externally elected primary ends.
+    pub(crate) external_lease_end: Instant,
 }
 
 impl ReplicationState {
@@ -58,7 +59,7 @@ pub(crate) struct ClusterView {
     /// The counters, times and offsets in the last topology are old.
     pub(crate) is_refresh_due: bool,
     /// The cached owner table, with the versions of slots and members that it was built from.
-    pub(crate) owners: Option<([u64; 2], Arc<[u16]>)>,
+    pub(crate) owners: Option<OwnerTable>,
     /// The first generation that shows this node as a replica, until that role is announced.
     pub(crate) demoted_in: Option<u64>,
     /// The primary that the data plane was last told to replicate from.
@@ -82,4 +83,13 @@ pub(crate) struct Followed {
     pub(crate) address: NodeAddress,
     /// Its shard ID when replication began. It announces another one if it joins another shard.
     pub(crate) shard: Option<NodeId>,
+}
+
+/// The slot owners of a topology.
+#[derive(Clone, Debug)]
+pub(crate) struct OwnerTable {
+    /// The versions of the slots and of the members from which it was built.
+    pub(crate) versions: [u64; 2],
+    pub(crate) owners: Arc<[u16]>,
+    pub(crate) runs: Arc<[SlotRun]>,
 }

@@ -15,7 +15,7 @@ pub(crate) use takeover::Takeover;
 
 use crate::config::vote_validity;
 use crate::members::{Member, MemberKey};
-use crate::message::{Lossless, Promotion, ToNode};
+use crate::message::{Promotion, ToNode};
 use crate::rule::{Mark, Rule};
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -26,9 +26,9 @@ use wire::bus::{Header, flag};
 
 /// Milliseconds for the FAIL message to reach Redis and Valkey nodes, and for their offsets.
 const DELAY: u64 = 500;
-/// [`RANK_DELAY`] in a fast failover in lossless mode, where every candidate has all acknowledged
-/// writes.
-const LOSSLESS_RANK_DELAY: u64 = 100;
+/// [`RANK_DELAY`] in a fast failover by an external election, where every eligible replica has all
+/// acknowledged writes.
+const EXTERNAL_RANK_DELAY: u64 = 100;
 /// Added for each sibling with the same offset and a lower node ID, in place of a random delay.
 const TIE_DELAY: u64 = 100;
 /// Added for each earlier shard whose primary has failed too.
@@ -42,8 +42,8 @@ const DRAIN_SILENCE: Span = Span::millis(600);
 const SIBLING_TIMEOUT: Span = Span::millis(500);
 /// How often those offsets are checked meanwhile.
 const SIBLING_STEP: Span = Span::millis(10);
-/// The data plane answers a request to ask the witnesses sooner than this.
-const WITNESS_TIMEOUT: Span = Span::secs(6);
+/// The data plane answers a request for an external election sooner than this.
+const EXTERNAL_TIMEOUT: Span = Span::secs(6);
 /// After so many failed attempts in a row a candidate is quiet for twice node-timeout, so that the
 /// votes of real Redis voters are free at the same time.
 const ATTEMPTS: u64 = 8;
@@ -64,8 +64,8 @@ enum Stage {
     Saving,
     /// Votes were requested at this time.
     Voting(Instant),
-    /// In lossless mode, the data plane is asking the witnesses.
-    AskingWitnesses,
+    /// The data plane is running an external election.
+    AwaitingExternal,
     /// The data plane has yet to be promoted.
     Won(Promotion),
 }
@@ -92,8 +92,8 @@ enum Trigger {
     KnownFail,
     /// Its process has exited, which allows a fast failover.
     Exit,
-    /// The same in lossless mode.
-    LosslessExit,
+    /// The same in a shard that is elected externally.
+    ExternalExit,
     Operator,
 }
 
@@ -102,7 +102,7 @@ impl Trigger {
     fn rank_delay(self) -> u64 {
         match self {
             Trigger::Operator => 0,
-            Trigger::LosslessExit => LOSSLESS_RANK_DELAY,
+            Trigger::ExternalExit => EXTERNAL_RANK_DELAY,
             Trigger::Exit | Trigger::Fail | Trigger::KnownFail => RANK_DELAY,
         }
     }
@@ -184,7 +184,7 @@ impl Election {
             {
                 self.abandon_attempt(cx);
             }
-            Stage::AskingWitnesses if waited > WITNESS_TIMEOUT => self.abandon_attempt(cx),
+            Stage::AwaitingExternal if waited > EXTERNAL_TIMEOUT => self.abandon_attempt(cx),
             Stage::Voting(asked) => {
                 let timeout = RETRY.max(Span(self.slowest.0 * 2)).min(cx.config.auth_timeout());
                 if cx.now.since(asked) > timeout {
@@ -297,8 +297,8 @@ impl Election {
     /// Whether a fast election has to wait for a Redis or Valkey sibling. Such a replica stands
     /// only after FAIL, so one with more data would always be overtaken.
     fn defers_to_sibling(&mut self, cx: &mut Candidacy<'_>) -> bool {
-        let is_lossless = cx.data.lossless != Lossless::Off;
-        if self.trigger != Trigger::Exit || cx.manual.is_ready() || is_lossless {
+        let is_external = cx.data.external_election.is_on();
+        if self.trigger != Trigger::Exit || cx.manual.is_ready() || is_external {
             return false;
         }
         let is_asked =
@@ -340,21 +340,21 @@ impl Election {
 
     /// The data plane has paused the stream for the election in `epoch`.
     pub(crate) fn on_frozen(&mut self, epoch: u64, cx: &mut Candidacy<'_>) {
-        let is_lossless = cx.data.lossless != Lossless::Off;
+        let is_external = cx.data.external_election.is_on();
         match self.stage {
             Stage::Draining if self.epoch == epoch => {
                 self.shard_rank = cx.shard_rank(Trigger::Exit);
-                let trigger = if is_lossless { Trigger::LosslessExit } else { Trigger::Exit };
+                let trigger = if is_external { Trigger::ExternalExit } else { Trigger::Exit };
                 self.delay(EXCHANGE + self.shard_rank * SHARD_DELAY, trigger, cx);
             }
             Stage::Freezing if self.epoch == epoch => {
                 if !cx.may_stand() || !self.has_fresh_data(cx) {
                     self.abandon_attempt(cx);
-                } else if is_lossless {
-                    (self.stage, self.since) = (Stage::AskingWitnesses, cx.now);
-                    cx.send(ToNode::AskWitnesses { is_manual: cx.manual.is_ready() });
-                } else if self.trigger == Trigger::LosslessExit {
-                    // The mode has been disabled, so no witness stops a replica that lacks writes.
+                } else if is_external {
+                    (self.stage, self.since) = (Stage::AwaitingExternal, cx.now);
+                    cx.send(ToNode::RequestElection { is_manual: cx.manual.is_ready() });
+                } else if self.trigger == Trigger::ExternalExit {
+                    // The voters decide again, and they do not stop a replica that lacks writes.
                     self.delay(0, Trigger::Exit, cx);
                 } else {
                     self.start(cx);
@@ -418,9 +418,9 @@ impl Election {
         }
     }
 
-    /// Ends an attempt that the witnesses have not confirmed.
+    /// Ends an attempt whose external election has failed.
     pub(crate) fn on_rejected(&mut self, reason: &str, cx: &mut Candidacy<'_>) {
-        if self.stage == Stage::AskingWitnesses {
+        if self.stage == Stage::AwaitingExternal {
             self.thaw(cx);
             cx.reject(reason);
             self.stage = Stage::Delayed(cx.now + RETRY + Span::millis(cx.rng.below(RANDOM_DELAY)));

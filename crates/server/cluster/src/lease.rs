@@ -19,8 +19,8 @@
 //!    saw the slots pass directly from a primary whose claim was acknowledged and which has saved
 //!    its concession: then there is no rival. nodes.conf records an acknowledged claim.
 //!
-//! In a lossless shard the witnesses keep the two owners apart, so a successor that they have
-//! elected waits for neither 1 nor 4. It still needs a majority's grants, which show that its slots
+//! An external election keeps the two owners apart by a lease of its own, so a successor that has
+//! won one waits for neither 1 nor 4. It still needs a majority's grants, which show that its slots
 //! have not moved to another shard.
 //!
 //! A primary's own grant obeys the voter's rules too: it is the only grant if no other node has

@@ -15,6 +15,9 @@
 //!
 //! `flows` connects them with the bus, nodes.conf and the data plane. To verify that a slot has one
 //! writer, read `lease`. Every safety rule has a name in [`Rule`].
+//!
+//! Of a deployment, this crate knows only that a shard can be
+//! [elected externally](message::ExternalElection).
 #![no_std]
 #![forbid(unsafe_code)]
 extern crate alloc;

@@ -31,9 +31,9 @@ pub enum ToNode {
         /// The primary's process has exited: answer only once its stream has ended.
         to_the_end: bool,
     },
-    /// In lossless mode, ask the witnesses in place of the voters. Answered by
+    /// Run an [external election](ExternalElection) in place of a vote. Answered by
     /// [`ToCluster::Elected`] or [`ToCluster::NotElected`].
-    AskWitnesses {
+    RequestElection {
         /// An operator has requested the failover, so the primary may be working.
         is_manual: bool,
     },
@@ -160,22 +160,22 @@ pub enum ToCluster {
         data_age_ms: Option<u64>,
         /// Whether this is a replica that cannot serve clients yet.
         loading: bool,
-        /// The node's standing in lossless mode.
-        lossless: Lossless,
-        /// It is sick or short of memory, so an in-sync sibling should replace the primary.
+        /// Whether the shard is elected externally.
+        external_election: ExternalElection,
+        /// It is sick or short of memory, so an eligible sibling should replace the primary.
         is_last_choice: bool,
-        /// When its lease from the witnesses ends or has ended.
-        witnessed_until: Instant,
+        /// When the lease from its external election ends or has ended.
+        external_lease_end: Instant,
     },
-    /// The witnesses have made this replica its shard's primary, whether or not the control plane
-    /// has asked. It claims the slots without votes.
+    /// This replica has won an external election, whether or not the control plane has requested
+    /// one. It claims the slots without votes.
     Elected {
         /// The primary that it replaces.
         primary: NodeId,
         /// The cause, unless the control plane has asked.
         cause: Option<FailoverCause>,
     },
-    /// The witnesses have not.
+    /// It has lost that election.
     NotElected {
         /// Why, for the log and the event history.
         reason: String,
@@ -295,16 +295,27 @@ pub struct MigrationReport {
     pub import: Option<NodeId>,
 }
 
-/// A node's standing in lossless mode.
+/// Whether a shard's primary is elected outside the control plane, and whether this node can win.
+///
+/// The data plane then runs the election, and the winner claims the slots without votes. The
+/// control plane does not know how that election works. It relies on two properties: every
+/// eligible node has all acknowledged writes, and two winners never serve at the same time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Lossless {
-    /// Its shard replicates asynchronously.
+pub enum ExternalElection {
+    /// The cluster's primaries vote, as in Redis.
     #[default]
     Off,
-    /// It has every acknowledged write.
-    InSync,
-    /// It may lack some, and cannot be promoted.
-    OutOfSync,
+    /// This node can win.
+    Eligible,
+    /// It may lack acknowledged writes, and cannot be promoted.
+    Ineligible,
+}
+
+impl ExternalElection {
+    /// Whether the shard is elected externally.
+    pub fn is_on(self) -> bool {
+        self != ExternalElection::Off
+    }
 }
 
 /// How a replica came to replace its primary, for the event history.

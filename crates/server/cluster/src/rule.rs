@@ -62,8 +62,8 @@ listed! {
         SilentPrimary,
         /// It does not vote for a candidate that claims a slot with an outdated epoch.
         CurrentSlots,
-        /// It does not vote in a lossless shard.
-        WitnessesDecide,
+        /// It does not vote in a shard that is elected externally.
+        NoExternalVote,
         /// A candidate needs the votes of a majority.
         VoteMajority,
         /// It first reads the replication stream of an exited primary to its end.
@@ -94,10 +94,10 @@ listed! {
         OpenSlotsStay,
         /// A primary that may have been replaced takes no new epoch.
         NoEpochWhenReplaced,
-        /// Nor does a lossless primary without the witnesses' lease, whatever its write lease.
-        WitnessLease,
-        /// A lossless primary without slots replicates from a primary of its shard that has slots,
-        /// whatever their epochs.
+        /// Nor does an externally elected primary without that lease, whatever its write lease.
+        ExternalLease,
+        /// An externally elected primary without slots replicates from a primary of its shard that
+        /// has slots, whatever their epochs.
         ElectedWithoutSlots,
         /// A change is announced only once the data plane has applied it.
         AppliedFirst,

@@ -195,6 +195,17 @@ impl fmt::Display for SlotMigrations {
     }
 }
 
+/// Consecutive slots of one owner.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SlotRun {
+    /// The first slot.
+    pub first: u16,
+    /// The last slot.
+    pub last: u16,
+    /// An index into [`Topology::nodes`].
+    pub owner: u16,
+}
+
 /// A snapshot of the nodes, slot owners and cluster state, which the data plane serves from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Topology {
@@ -206,6 +217,8 @@ pub struct Topology {
     pub nodes: Vec<NodeView>,
     /// The owner of each slot, as an index into `nodes`, or [`UNASSIGNED`].
     pub owners: Arc<[u16]>,
+    /// The same for the assigned slots, in their order, without the cost of scanning all slots.
+    pub runs: Arc<[SlotRun]>,
     /// The migrating and importing slots; `None` if no slot is open.
     pub moving: Option<Box<SlotMigrations>>,
     /// The slots that this node has released, each with its target, until that claims them.
@@ -214,9 +227,9 @@ pub struct Topology {
     pub ok: bool,
     /// This node is a restarted primary whose data may be stale, so no replica may sync from it.
     pub recovering: bool,
-    /// No node is known to be a Redis or Valkey node, so a lossless shard may fail over when its
-    /// lease lapses.
-    pub has_witness_failover: bool,
+    /// No node is known to be a Redis or Valkey node, so all nodes accept the winner of an
+    /// external election that the control plane has not requested.
+    pub has_only_holdfast_nodes: bool,
     /// The nodes that have been heard from, and do not support atomic slot migration.
     pub key_by_key_nodes: Vec<NodeId>,
     /// The last save of nodes.conf has failed, so this node can neither vote nor be elected.
@@ -245,8 +258,7 @@ impl Topology {
 
     /// The primaries that own slots, and their replicas.
     pub fn owners_and_replicas(&self) -> BTreeSet<NodeId> {
-        let runs = self.owners.chunk_by(|a, b| a == b);
-        let owners = runs.filter_map(|run| self.nodes.get(usize::from(run[0])));
+        let owners = self.runs.iter().filter_map(|run| self.owner(run.first));
         let owners: BTreeSet<NodeId> = owners.map(|owner| owner.id).collect();
         let is_in_their_shards = |node: &&NodeView| {
             owners.contains(&node.id) || node.primary.is_some_and(|id| owners.contains(&id))
@@ -301,15 +313,8 @@ impl Topology {
 
     /// A node's slots, as inclusive ranges.
     pub fn ranges(&self, id: NodeId) -> Vec<(u16, u16)> {
-        let (mut ranges, mut first) = (Vec::new(), 0);
-        for run in self.owners.chunk_by(|a, b| a == b) {
-            let next = first + run.len() as u16;
-            if self.owner(first).is_some_and(|owner| owner.id == id) {
-                ranges.push((first, next - 1));
-            }
-            first = next;
-        }
-        ranges
+        let is_own = |run: &&SlotRun| self.owner(run.first).is_some_and(|owner| owner.id == id);
+        self.runs.iter().filter(is_own).map(|run| (run.first, run.last)).collect()
     }
 
     /// The replicas of a primary.

@@ -28,10 +28,9 @@ pub struct Reliance {
 impl Reliance {
     /// The statement of the server with this report, if that is a stopping primary of a cluster.
     pub fn of(report: &Report) -> Option<Self> {
-        let shard = report
-            .lossless
-            .shard
-            .filter(|_| report.activity.is_stopping && !report.cluster.slots.is_empty())?;
+        let shard = report.lossless.shard.filter(|_| {
+            report.activity.lifecycle.is_stopping() && !report.cluster.slots.is_empty()
+        })?;
         Some(Reliance { shard, term: report.lossless.term })
     }
 
@@ -73,7 +72,8 @@ impl Need {
     pub fn of<'r>(own: &'r Report, others: impl Iterator<Item = &'r Report>) -> Option<Need> {
         let is_other = |peer: &&Report| own.shares_deployment(peer) && peer.run != own.run;
         let members = Vec::from_iter(others.filter(is_other));
-        let staying = Vec::from_iter(members.iter().filter(|peer| !peer.activity.is_stopping));
+        let staying =
+            Vec::from_iter(members.iter().filter(|peer| !peer.activity.lifecycle.is_stopping()));
         if staying.is_empty() || !Rule::StayWhileNeeded.applies() {
             return None;
         }
@@ -99,7 +99,7 @@ impl Need {
             is_named
                 && 2 * primary.lossless.witnesses.iter().filter(stays).count()
                     <= primary.lossless.witnesses.len()
-                || own.activity.is_retained && primary.lossless.is_changing_witnesses
+                || own.activity.lifecycle.is_retained() && primary.lossless.is_changing_witnesses
         };
         let staying_copies = staying.iter().filter(|peer| is_copy(peer)).count();
         if is_copy(own) && staying_copies < primary.unwrap_or(own).copies_to_stay() {

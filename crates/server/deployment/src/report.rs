@@ -2,10 +2,12 @@
 
 mod field;
 mod groups;
+mod states;
 
 pub use groups::{
     Activity, AsWitness, Cluster, Directives, Functions, Lossless, Memory, Replication, Shared,
 };
+pub use states::{Lifecycle, Service};
 
 use field::Field;
 use lossless::{Address, DeploymentId};
@@ -180,6 +182,23 @@ mod tests {
             ..Report::default()
         };
         assert_eq!(Report::parse(&format!("{report}later:1\n")), Ok(report));
+    }
+
+    #[test]
+    fn the_states_keep_the_fields_that_the_previous_release_reads() {
+        let cases = [
+            (Lifecycle::Running, Service::Undecided, ["is_stopping:false", "is_served:false"]),
+            (Lifecycle::Stopping, Service::Served, ["is_stopping:true", "is_served:true"]),
+            (Lifecycle::Retained, Service::Lost, ["is_retained:true", "is_lost:true"]),
+        ];
+        for (lifecycle, service, lines) in cases {
+            let mut report = Report { node: "a".into(), ..Report::default() };
+            report.activity.lifecycle = lifecycle;
+            report.lossless.service = service;
+            let text = report.to_string();
+            assert!(lines.iter().all(|line| text.lines().any(|own| own == *line)), "{text}");
+            assert_eq!(Report::parse(&text), Ok(report));
+        }
     }
 
     #[test]

@@ -87,6 +87,11 @@ impl StateFile {
         StateFile { file, state: State::default(), revision: 0 }
     }
 
+    /// A file that is known to be missing or empty.
+    pub fn empty(path: String, submit: Submit) -> Self {
+        StateFile { file: TextFile::new(path, submit), state: State::default(), revision: 0 }
+    }
+
     /// The path of the file.
     pub fn path(&self) -> &str {
         self.file.path()

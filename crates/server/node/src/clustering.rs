@@ -28,7 +28,7 @@ pub(crate) use takeover::takeover_request;
 
 use authority::commit::migration::{Commits, Outcome};
 use bus_access::BusAccessFeed;
-use cluster::message::{Lossless, ToCluster};
+use cluster::message::{ExternalElection, ToCluster};
 use cluster::topology::{Lease, SlotMigrations};
 use cluster::{NodeId, Topology};
 use config::Config;
@@ -77,7 +77,7 @@ pub(crate) struct ClusterState {
     replaced_sources: BTreeMap<u16, u64>,
     is_report_due: bool,
     /// The offset, link, loading state and standing in the last replication status report.
-    last_report: Option<(u64, bool, bool, Lossless)>,
+    last_report: Option<(u64, bool, bool, ExternalElection)>,
     /// Nothing more of the primary's stream may be applied.
     frozen: bool,
     /// The election for which the stream is being read to its end.
@@ -178,8 +178,8 @@ impl ClusterState {
     /// Sends a replication status report. The control plane is woken only if it has news.
     pub(crate) fn send_state(&mut self, report: ToCluster, out: &mut Out) {
         let state = match report {
-            ToCluster::State { offset, linked, loading, lossless, .. } => {
-                Some((offset, linked, loading, lossless))
+            ToCluster::State { offset, linked, loading, external_election, .. } => {
+                Some((offset, linked, loading, external_election))
             }
             _ => None,
         };

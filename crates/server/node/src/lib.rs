@@ -5,7 +5,8 @@
 //! output).
 //!
 //! [`Node`] is the state machine. `request` holds the request path, `command` the server commands,
-//! and `flows` the flows that involve several components.
+//! and `flows` the flows that involve several components. `member` has all three for what only a
+//! member of a deployment does.
 #![forbid(unsafe_code)]
 
 mod backpressure;
@@ -26,6 +27,7 @@ mod isolation;
 mod listeners;
 mod lossless_mode;
 mod member;
+mod member_profile;
 mod memory;
 mod message_history;
 mod migrate;

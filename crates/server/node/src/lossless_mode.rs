@@ -18,7 +18,7 @@ pub(crate) use upstream::Upstream;
 use crate::file_owner::FileOwner;
 use authority::access::WitnessLease;
 use authority::mode::{Mode, ModeChange};
-use cluster::message::Lossless;
+use cluster::message::ExternalElection;
 use config::Config;
 use copy::Provenance;
 use keeper_link::KeeperLink;
@@ -27,7 +27,7 @@ use lossless::{
     LoadedData, LocalCopy, Member, Membership, Motive, Origin, Protocol, Record, Role, Sickness,
     State, StateFile, Tenure, WitnessRef,
 };
-use machine::{FileError, FileId, FileOutput, Instant, Level, Out, Rng, Span, Ticket};
+use machine::{FileError, FileId, FileOp, FileOutput, Instant, Level, Out, Rng, Span, Ticket};
 use replicas::Followers;
 use replication::{CopyReport, ReplicationId};
 use requests::Requests;
@@ -41,7 +41,7 @@ const IDLE_PERIOD: Span = Span::millis(100);
 /// The current replication ID, and the previous one while the AOF may still end with it.
 pub(crate) type AofIds = [Option<ReplicationId>; 2];
 
-/// The state of lossless mode. It does nothing on a node that is in no shard and needs none.
+/// The state of lossless mode. It does nothing on a member that is in no shard and needs none.
 pub(crate) struct LosslessMode {
     mode: Mode,
     protocol: Protocol,
@@ -76,7 +76,7 @@ pub(crate) struct LosslessMode {
     logged_problem: Option<String>,
     logged_sickness: Option<Sickness>,
     /// What was last reported to the cluster's control plane.
-    reported_standing: Lossless,
+    reported_standing: ExternalElection,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -129,6 +129,14 @@ pub(crate) struct LinkState {
     pub(crate) is_invited: bool,
 }
 
+fn state_path(config: &Config) -> String {
+    config.pinned_path(&StateFile::file_name(config.main_port()))
+}
+
+fn submit(op: FileOp, out: &mut Out) -> Ticket {
+    FileOwner::Lossless.submit(op, out)
+}
+
 /// Startup.
 impl LosslessMode {
     pub(crate) fn new(seed: u64) -> Self {
@@ -158,18 +166,32 @@ impl LosslessMode {
             logged_record: None,
             logged_problem: None,
             logged_sickness: None,
-            reported_standing: Lossless::default(),
+            reported_standing: ExternalElection::default(),
         }
     }
 
     /// Starts reading the state file.
     pub(crate) fn begin(&mut self, file: FileId, config: &Config, out: &mut Out) {
-        let path = config.pinned_path(&StateFile::file_name(config.main_port()));
-        let submit = |op, out: &mut Out| FileOwner::Lossless.submit(op, out);
-        self.file = Some(StateFile::open(path, file, submit, out));
+        self.file = Some(StateFile::open(state_path(config), file, submit, out));
         if config.lossless.on && config.is_declared() {
             self.mode.change(ModeChange::RequireLossless);
         }
+    }
+
+    /// Begins on a server that has found no state at its start. `is_loading`: [`Self::start`] is
+    /// still to come.
+    pub(crate) fn begin_without_file(&mut self, config: &Config, is_loading: bool) {
+        self.file = Some(StateFile::empty(state_path(config), submit));
+        self.stage = if is_loading { Stage::Loading } else { Stage::Running };
+    }
+
+    /// Whether neither the directives nor the state file relate this server to a deployment.
+    pub(crate) fn is_unused(&self) -> bool {
+        !self.mode.is_declared() && !self.has_stored_state()
+    }
+
+    fn has_stored_state(&self) -> bool {
+        self.file.as_ref().is_some_and(|file| *file.state() != State::default())
     }
 
     /// Handles a completed operation on the state file. Returns whether the startup has been
@@ -354,13 +376,13 @@ impl LosslessMode {
     }
 
     /// The node's standing, for the cluster's control plane.
-    pub(crate) fn standing(&self) -> Lossless {
+    pub(crate) fn standing(&self) -> ExternalElection {
         match self.is_enrolled() {
-            _ if self.mode.supersession().is_some() => Lossless::OutOfSync,
-            false if self.upstream.has_declined() => Lossless::OutOfSync,
-            false => Lossless::Off,
-            true if self.is_in_sync() => Lossless::InSync,
-            true => Lossless::OutOfSync,
+            _ if self.mode.supersession().is_some() => ExternalElection::Ineligible,
+            false if self.upstream.has_declined() => ExternalElection::Ineligible,
+            false => ExternalElection::Off,
+            true if self.is_in_sync() => ExternalElection::Eligible,
+            true => ExternalElection::Ineligible,
         }
     }
 
@@ -720,9 +742,8 @@ impl LosslessMode {
         let is_wanted = self.mode.is_lossless() || self.mode.is_declared();
         self.links.advance(&mut self.protocol, now, out);
         let is_engaged = self.is_engaged();
-        let has_content = self.file.as_ref().is_some_and(|file| *file.state() != State::default());
         if is_engaged
-            || has_content
+            || self.has_stored_state()
             || self.membership.is_some()
             || self.mode.supersession().is_some()
         {

@@ -1,84 +1,187 @@
-//! How this server appears to the other members of its [deployment].
+//! Everything that only a member of a deployment has and does.
+//!
+//! A server that works as Redis does has no [`Member`]. It gets one when it meets a deployment:
+//! by the `deployment-*` directives, by a state file, or by a record in its primary's replication
+//! stream. A server that leaves its deployment keeps the component until it exits.
+//!
+//! The state is private to this module. The rest of the node has two ways in, and both work on
+//! every server:
+//!
+//! - The methods of [`OptionalMember`] in `interface.rs`, which answer for an asynchronous server
+//!   if there is no member.
+//! - The `pub(crate)` methods of [`Node`] in the other files. Each of them either checks for the
+//!   member first, or states the condition under which it is called.
 
-use cluster::NodeId;
-use deployment::Shape;
-use machine::Rng;
+mod departure;
+mod deployment_command;
+mod generation;
+mod hooks;
+mod interface;
+mod libraries;
+mod lossless_command;
+mod membership;
+mod pop_hold;
+mod proxied_command;
+mod proxy_subscribers;
+mod replica_set;
+mod reply_logs;
+mod report;
+mod resumable;
+mod returned_clients;
+mod sentinel_command;
+mod settings;
+mod shard;
+mod shard_replica;
+mod shard_requests;
+mod shard_roles;
+mod situation;
+mod users;
+mod witness_links;
 
-pub(crate) struct Member {
-    /// Its ID in a replica set. It is random until the server joins, and saved from then on.
-    id: NodeId,
+use crate::file_owner::{FileIds, FileOwner};
+use crate::lossless_mode::{HeldReplies, LosslessMode};
+use crate::member_profile::MemberProfile;
+use crate::node::Node;
+use crate::proxy_route::ProxyRoute;
+use crate::reply_table::ReplyTable;
+use crate::retirements::Retirements;
+use crate::shared_libraries::SharedLibraries;
+use crate::shared_settings::{Changes, TrustCode, UserHandover, Verification};
+use config::Config;
+use deployment::{Manager, Reliance};
+use lossless::WitnessService;
+use machine::{Address, Instant, Out, Rng};
+
+/// A node's [`Member`], if it has one.
+pub(crate) struct OptionalMember {
+    member: Option<Box<Member>>,
+    setup: MemberSetup,
+}
+
+/// What a server keeps in order to become a member without a restart.
+#[derive(Default)]
+struct MemberSetup {
+    seed: u64,
+    /// The name of the host, by which a deployment orders its servers.
     hostname: String,
-    /// The hash seed that it uses while neither a directive nor the deployment has one.
-    hash_seed: String,
-    /// What the manager last saw of its role.
-    reported: ShardRole,
-    /// The declared numbers beyond which the servers are about to be removed.
-    scaling_in_to: Option<Shape>,
-    /// This process was serving clients before it joined.
-    is_adopted: bool,
+    /// The process's [`LeaseKeeper`](lossless::LeaseKeeper).
+    keeper: Option<Address>,
+    /// The proxy of a replica set's `proxy-port`.
+    forwarder: Option<Address>,
+    /// This replica's data has changed other than by replication.
+    is_tainted: bool,
 }
 
-/// The part of a report whose change the manager has to see at once.
-#[derive(Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct ShardRole {
-    pub(crate) is_serving: bool,
-    pub(crate) is_replica: bool,
-    pub(crate) term: u64,
+/// The components of a member.
+struct Member {
+    profile: MemberProfile,
+    manager: Manager,
+    /// The last statement of a stopping primary that counts on this server, and when it arrived.
+    reliance: Option<(Reliance, Instant)>,
+
+    // Lossless mode.
+    lossless: LosslessMode,
+    held: HeldReplies,
+    witness: WitnessService,
+
+    // Proxies and their clients.
+    proxy_route: ProxyRoute,
+    reply_table: ReplyTable,
+    retirements: Retirements,
+
+    // Shared settings, users and functions.
+    changes: Changes,
+    user_handover: UserHandover,
+    verification: Verification,
+    trust_code: TrustCode,
+    libraries: SharedLibraries,
 }
 
-impl Member {
-    pub(crate) fn new(seed: u64, hash_seed: String) -> Self {
-        let mut rng = Rng::new(seed);
-        let id = NodeId::random(|| rng.next_u64());
-        let reported = ShardRole::default();
-        Member {
-            id,
-            hostname: String::new(),
-            hash_seed,
-            reported,
-            scaling_in_to: None,
-            is_adopted: false,
-        }
-    }
-
-    pub(crate) fn hash_seed(&self) -> &str {
-        &self.hash_seed
-    }
-
-    pub(crate) fn id(&self) -> NodeId {
-        self.id
-    }
-
-    pub(crate) fn set_id(&mut self, id: NodeId) {
-        self.id = id;
-    }
-
-    pub(crate) fn hostname(&self) -> &str {
-        &self.hostname
+impl OptionalMember {
+    /// Returns the member of a starting server, which has yet to read its state file.
+    pub(crate) fn new(
+        config: &Config,
+        forwarder: Option<Address>,
+        seed: u64,
+        file_ids: &mut FileIds,
+    ) -> Self {
+        let setup = MemberSetup { seed, forwarder, ..MemberSetup::default() };
+        OptionalMember { member: Some(Member::new(&setup, config, file_ids)), setup }
     }
 
     pub(crate) fn set_hostname(&mut self, name: &str) {
-        self.hostname = name.into();
+        self.setup.hostname = name.into();
     }
 
-    pub(crate) fn is_adopted(&self) -> bool {
-        self.is_adopted
+    pub(crate) fn set_keeper(&mut self, keeper: Address) {
+        self.setup.keeper = Some(keeper);
     }
 
-    pub(crate) fn set_adopted(&mut self, is_adopted: bool) {
-        self.is_adopted = is_adopted;
+    #[inline]
+    fn is_absent(&self) -> bool {
+        self.member.is_none()
     }
 
-    pub(crate) fn expect_removal(&mut self, declared: Shape) {
-        self.scaling_in_to = Some(declared);
+    #[inline]
+    fn get(&self) -> &Member {
+        self.member.as_ref().expect("only a member runs this flow")
     }
 
-    pub(crate) fn expects_removal(&self, declared: Shape) -> bool {
-        self.scaling_in_to == Some(declared)
+    #[inline]
+    fn get_mut(&mut self) -> &mut Member {
+        self.member.as_mut().expect("only a member runs this flow")
+    }
+}
+
+impl Member {
+    fn new(setup: &MemberSetup, config: &Config, file_ids: &mut FileIds) -> Box<Self> {
+        let seed = setup.seed;
+        let path = config.pinned_path(&WitnessService::file_name(config.main_port()));
+        let submit = |op, out: &mut Out| FileOwner::Witness.submit(op, out);
+        Box::new(Member {
+            profile: MemberProfile::new(seed.rotate_left(29)),
+            manager: Manager::new(Rng::new(seed.rotate_left(41)).next_u64()),
+            reliance: None,
+            lossless: LosslessMode::new(seed.rotate_left(17)),
+            held: HeldReplies::default(),
+            witness: WitnessService::new(path, file_ids.next(), submit, Rng::new(!seed).next_u64()),
+            proxy_route: ProxyRoute::new(setup.forwarder),
+            reply_table: ReplyTable::default(),
+            retirements: Retirements::default(),
+            changes: Changes::default(),
+            user_handover: UserHandover::default(),
+            verification: Verification::default(),
+            trust_code: TrustCode::new(config),
+            libraries: SharedLibraries::default(),
+        })
+    }
+}
+
+/// The two changes of a server's kind.
+impl Node {
+    /// Drops the member of a starting server whose state file and directives have no use for it.
+    fn drop_unused_member(&mut self) {
+        if self.member.get().lossless.is_unused() {
+            self.member.member = None;
+        }
     }
 
-    /// Returns whether the role has changed.
-    pub(crate) fn update_role(&mut self, role: ShardRole) -> bool {
-        std::mem::replace(&mut self.reported, role) != role
+    /// Gives a running server a member, unless it has one. Its state file is known to be empty.
+    fn ensure_member(&mut self) {
+        if !self.member.is_absent() {
+            return;
+        }
+        let mut member = Member::new(&self.member.setup, &self.config, &mut self.file_ids);
+        member.lossless.begin_without_file(&self.config, self.recovery.is_loading());
+        if std::mem::take(&mut self.member.setup.is_tainted) {
+            member.lossless.taint();
+        }
+        if let Some(target) = self.primary_link.target().filter(|_| self.role.is_replica()) {
+            let node_id = self.primary_link.expected_id().map(|id| id.to_string());
+            let name = shard_replica::primary_name(target, node_id.as_deref());
+            member.lossless.upstream_mut().follow(name, false);
+        }
+        member.lossless.configure(&self.config);
+        self.member.member = Some(member);
     }
 }

@@ -10,25 +10,20 @@ use crate::failover::Failover;
 use crate::file_owner::{FileIds, FileOwner};
 use crate::isolation::Isolation;
 use crate::listeners::Listeners;
-use crate::lossless_mode::{HeldReplies, LosslessMode};
-use crate::member::Member;
+use crate::member::OptionalMember;
 use crate::memory::{Memory, OomScore};
 use crate::migrate::Migrations;
 use crate::persistence::Persistence;
 use crate::primary::ReplicaLinks;
-use crate::proxy_route::ProxyRoute;
 use crate::proxy_start::{ProxyStart, ProxyStartResult};
 use crate::recovery::{DataFile, Recovery, SafetyCopy};
 use crate::replays::Replays;
 use crate::replica::PrimaryLink;
 use crate::replication_stream::{ReplicationStream, new_id};
-use crate::reply_table::ReplyTable;
 use crate::request::{CommandDispatch, ParsedInput, specs};
-use crate::retirements::Retirements;
 use crate::scripting::Scripting;
 use crate::set_aside_files::SetAsideFiles;
-use crate::shared_libraries::SharedLibraries;
-use crate::shared_settings::{Changes, SharedSettings, TrustCode, UserHandover, Verification};
+use crate::shared_settings::SharedSettings;
 use crate::shutdown::Shutdown;
 use crate::slot_jobs::{ShardMarkers, SlotClaims, SlotExport, SlotImport, SlotJobs, SlotPause};
 use crate::snapshot::Snapshot;
@@ -36,8 +31,6 @@ use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
 use authority::restart::Mode;
 use authority::role::Role;
 use config::{Allowed, Config, ConfigSet};
-use deployment::{Manager, Reliance};
-use lossless::WitnessService;
 use machine::{
     Action, Address, CloseReason, ConnId, Detail, Event, FileError, FileOutput, Instant, Level,
     Machine, Now, Out, Parsed, Parser, ProcessMetrics, Span, Status, Ticket, TlsInfo,
@@ -116,6 +109,8 @@ pub struct Node {
 
     // Data.
     pub(crate) data: Store,
+    /// The hash seed that applies while neither a directive nor a deployment has one.
+    pub(crate) own_hash_seed: String,
     pub(crate) memory: Memory,
     pub(crate) oom: OomScore,
     pub(crate) snapshot: Snapshot,
@@ -136,23 +131,11 @@ pub struct Node {
     pub(crate) rescue: SafetyCopy,
     pub(crate) migrations: Migrations,
     pub(crate) event_log: EventLog,
-    pub(crate) lossless: LosslessMode,
-    pub(crate) held: HeldReplies,
-    pub(crate) witness: WitnessService,
-    pub(crate) member: Member,
-    pub(crate) proxy_route: ProxyRoute,
     pub(crate) proxy_start: ProxyStart,
-    pub(crate) reply_table: ReplyTable,
-    pub(crate) retirements: Retirements,
-    pub(crate) manager: Manager,
+    /// The settings that a deployment has set over the files. A server that leaves keeps them.
     pub(crate) shared: SharedSettings,
-    pub(crate) changes: Changes,
-    pub(crate) user_handover: UserHandover,
-    pub(crate) libraries: SharedLibraries,
-    pub(crate) verification: Verification,
-    pub(crate) trust_code: TrustCode,
-    /// The last statement of a stopping primary that counts on this server, and when it arrived.
-    pub(crate) reliance: Option<(Reliance, Instant)>,
+    /// In a deployment only.
+    pub(crate) member: OptionalMember,
     /// In cluster mode only.
     pub(crate) clustering: Option<ClusterState>,
 
@@ -179,12 +162,6 @@ fn new_store(setup: &Setup, seed: u64) -> Store {
     Store::new(Keyspace::new(databases, clustered, setup.secret), LfuPolicy::new(!seed))
 }
 
-fn new_witness(config: &Config, file: machine::FileId, seed: u64) -> WitnessService {
-    let path = config.pinned_path(&WitnessService::file_name(config.main_port()));
-    let submit = |op, out: &mut Out| FileOwner::Witness.submit(op, out);
-    WitnessService::new(path, file, submit, machine::Rng::new(!seed).next_u64())
-}
-
 impl Node {
     /// Creates a node that has not started yet.
     pub fn new(setup: Setup) -> Self {
@@ -202,13 +179,14 @@ impl Node {
         mut random: Random,
         mut file_ids: FileIds,
     ) -> Self {
+        let forwarder = setup.proxy.filter(|_| !clustered);
         Node {
             data: new_store(&setup, seed),
             stream: ReplicationStream::new(new_id(&mut random)),
-            witness: new_witness(&setup.config, file_ids.next(), seed),
+            own_hash_seed: crate::hash_seed::derive(&setup.secret),
+            member: OptionalMember::new(&setup.config, forwarder, seed, &mut file_ids),
             rewriting: ConfigRewriter::new(&setup.config),
             shared: SharedSettings::new(&setup.config),
-            trust_code: TrustCode::new(&setup.config),
             config: setup.config,
             run_id: setup.run_id,
             random,
@@ -254,20 +232,8 @@ impl Node {
             rescue: SafetyCopy::default(),
             migrations: Migrations::default(),
             event_log: EventLog::default(),
-            lossless: LosslessMode::new(seed.rotate_left(17)),
-            held: HeldReplies::default(),
-            member: Member::new(seed.rotate_left(29), crate::hash_seed::derive(&setup.secret)),
-            reply_table: ReplyTable::default(),
-            retirements: Retirements::default(),
-            changes: Changes::default(),
-            user_handover: UserHandover::default(),
-            libraries: SharedLibraries::default(),
-            verification: Verification::default(),
-            reliance: None,
             provisional: VecDeque::new(),
-            proxy_route: ProxyRoute::new(setup.proxy.filter(|_| !clustered)),
             proxy_start: ProxyStart::new(setup.proxy.is_some()),
-            manager: Manager::new(machine::Rng::new(seed.rotate_left(41)).next_u64()),
             clustering: clustered.then(|| ClusterState::new(setup.control, setup.proxy)),
             slot_jobs: SlotJobs::default(),
             slot_markers: ShardMarkers::default(),
@@ -303,7 +269,7 @@ impl Node {
     /// Sets the address of the process's [`LeaseKeeper`](lossless::LeaseKeeper).
     #[must_use]
     pub fn with_lease_keeper(mut self, address: Address) -> Self {
-        self.lossless.set_keeper(address);
+        self.member.set_keeper(address);
         self
     }
 
@@ -343,8 +309,7 @@ impl Node {
         self.recovery.begin(self.file_ids.next(), &self.config, out);
         self.open_history(out);
         self.load_saved(now, out);
-        self.configure_deployment(false, out);
-        self.lossless.begin(self.file_ids.next(), &self.config, out);
+        self.start_member(out);
         // A member's role is in its state file.
         if !self.config.is_replica_set() {
             self.apply_replicaof(now, out);
@@ -463,7 +428,7 @@ impl Node {
 
     /// Recounts the replicas for `min-replicas-to-write`. In lossless mode only in-sync ones count.
     pub(crate) fn count_good_replicas(&mut self, now: Now) {
-        let in_sync = self.lossless.tenure().map(|tenure| tenure.responsive_replicas(now.mono));
+        let in_sync = self.member.responsive_replicas(now.mono);
         self.replica_links.count_good(&self.config.repl, in_sync, now.mono);
     }
 
@@ -494,7 +459,7 @@ impl Node {
 
     fn drained(&mut self, conn: ConnId, now: Now, out: &mut Out) {
         self.replica_links.drained(conn, out);
-        self.proxy_route.drained(conn, out);
+        self.member.drained(conn, out);
         self.migrations.drained(conn, &self.data.keyspace, now, out);
     }
 
@@ -517,8 +482,8 @@ impl Node {
         let paused = self.pause.is_on();
         let special = paused || self.migrations.may_delay() || !self.monitors.is_empty();
         let special = special
-            || self.proxy_route.is_handing_over()
-            || self.proxy_route.holds_pops()
+            || self.member.is_handing_over()
+            || self.member.holds_pops()
             || self.notifies_overwrites()
             || self.is_importing()
             || self.slot_pause.is_on()
@@ -527,7 +492,7 @@ impl Node {
         let special = if special { gate::ALL } else { 0 };
         let open = self.config.admission.debug_command == Allowed::Yes;
         let protected = if open { 0 } else { gate::PROTECTED };
-        let deployment = if self.lossless.mode().is_declared() { gate::DEPLOYMENT } else { 0 };
+        let deployment = if self.member.mode().is_declared() { gate::DEPLOYMENT } else { 0 };
         self.active_gates = deployment
             | protected
             | self.loading_gates()
@@ -589,9 +554,7 @@ impl Node {
         self.replica_links.check(&self.config, &self.sessions, now.mono, out);
         self.count_good_replicas(now);
         self.check_capacity(out);
-        self.time_out_held_replies(now, out);
-        self.tick_reply_logs(now);
-        self.proxy_route.expire_pop_hold(now.mono);
+        self.tick_member(now, out);
         self.check_backlog(now, out);
         self.heartbeat(now);
         self.recovery.allow_retry();
@@ -636,9 +599,9 @@ impl Node {
             FileOwner::Witness => self.witness_file_done(ticket, result, now, out),
             FileOwner::Settings => {
                 self.shared.file_done(ticket, result, now.mono, out);
-                self.manager.wake();
+                self.member.wake_manager();
             }
-            FileOwner::TrustCode => self.trust_code.file_done(ticket, result, now.mono, out),
+            FileOwner::TrustCode => self.trust_code_file_done(ticket, result, now, out),
             FileOwner::Rescue => self.rescue.step(ticket, result, out),
             FileOwner::EmptyDump => self.on_empty_dump_done(ticket, result, now, out),
             FileOwner::Snapshot => self.save_step(ticket, result, now, out),
@@ -709,8 +672,10 @@ impl Machine for Node {
                 return self.received(conn, bytes, ParsedInput::default(), now, out);
             }
             Event::TurnEnd { units } => self.turn_end(units, now, out),
-            event if self.is_witness_event(&event) => self.on_witness_event(event, now, out),
-            event if self.offer_to_surveys(&event, now, out) => {}
+            event if self.member.owns(&event) => self.on_member_event(event, now, out),
+            event if self.recovery.role_check().owns(&event) => {
+                self.recovery.role_check_mut().handle(&event, &self.run_id, out);
+            }
             event if self.is_export_event(&event) => self.on_export_event(event, now, out),
             Event::Body { conn, body } => self.body(conn, body),
             Event::Accepted { conn, peer, listener: at } => self.accepted(conn, peer, at, now, out),

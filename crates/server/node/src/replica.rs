@@ -114,6 +114,11 @@ impl PrimaryLink {
         self.primary_id = None;
     }
 
+    /// The node ID that the primary must have.
+    pub(crate) fn expected_id(&self) -> Option<NodeId> {
+        self.primary_id
+    }
+
     /// The node ID that the next handshake has to verify.
     pub(crate) fn unverified_id(&self) -> Option<String> {
         self.primary_id.filter(|_| !self.is_up()).map(|id| id.to_string())

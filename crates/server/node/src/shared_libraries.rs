@@ -4,6 +4,7 @@
 use deployment::{LibraryDistribution, LibraryScope, LibraryUpdate, Manager, Report};
 use machine::{ConnId, Instant, Out, Span};
 use std::collections::{BTreeMap, BTreeSet};
+use store::effects::Effects;
 use store::functions::{self, Functions};
 use wire::reply::{Protocol, Reply};
 
@@ -216,4 +217,16 @@ fn error(text: &str) -> Vec<u8> {
     let mut encoded = Vec::new();
     Reply::new(&mut encoded, Protocol::Resp2).error(text);
     encoded
+}
+
+/// Applies the differences, and records the commands that replicate them.
+pub(crate) fn apply(changes: Differences<'_>, libraries: &mut Functions, effects: &mut Effects) {
+    // A function may move from one library to another, so the deletions come first.
+    for name in changes.keys().filter(|name| libraries.remove(name)) {
+        effects.command(1, &[b"FUNCTION", b"DELETE", name]);
+    }
+    for text in changes.into_values().flatten() {
+        libraries.put(text);
+        effects.command(1, &[b"FUNCTION", b"LOAD", b"REPLACE", text]);
+    }
 }

@@ -12,7 +12,7 @@ const MODULE: &str = "crates/server/proxy/src/relay";
 
 const NODE_SRC: &str = "crates/server/node/src/";
 /// The modules of `node` that are above its components. They all extend `Node`.
-const NODE_UPPER_LAYERS: [&str; 5] = ["lib", "node", "flows", "request", "command"];
+const NODE_UPPER_LAYERS: [&str; 6] = ["lib", "node", "flows", "request", "command", "member"];
 
 /// Reports one cycle in each of the two, if there are any.
 pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {

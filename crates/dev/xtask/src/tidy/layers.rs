@@ -25,7 +25,7 @@ const CRATES: [Layers; 3] = [
     Layers {
         src: NODE_SRC,
         main_type: "Node",
-        upper: &["flows", "request", "command"],
+        upper: &["flows", "request", "command", "member"],
         shared: &["CommandDispatch", "Statistics", "Store", "DebugSwitches"],
     },
     Layers {

@@ -14,7 +14,7 @@
 use crate::bus::Probe;
 use crate::data_plane::ReplicationState;
 use crate::members::{Member, MemberKey, Members};
-use crate::message::{FailoverCause, Lossless};
+use crate::message::FailoverCause;
 use crate::rule::{Mark, Rules};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -313,7 +313,7 @@ impl ExitDetector {
         // A link that was up only between two reports shows in the age of the data.
         let is_old = |age| data.age_reported_at + EXIT_SPREAD < exit + Span::millis(age);
         (primary.has_exited() || evidence.confirmed.values().copied().any(is_recent))
-            && data.lossless == Lossless::Off
+            && !data.external_election.is_on()
             && data.unlinked_since.is_some_and(|since| since + EXIT_SPREAD < exit)
             && data.age.is_none_or(is_old)
             && exit.since(heard) < timeout

@@ -37,7 +37,7 @@ pub(crate) struct Health {
     busy: Busy,
     /// When nodes.conf was loaded.
     began: Instant,
-    /// The witnesses have elected this node since it restarted.
+    /// This node has been elected externally since it restarted.
     is_reelected: bool,
     /// When this node was last in a minority partition.
     minority: Option<Instant>,
@@ -99,7 +99,7 @@ impl Health {
         }
     }
 
-    /// Notes that the witnesses have elected this restarted primary again.
+    /// Notes that this restarted primary has been elected again, externally.
     pub(crate) fn note_reelection(&mut self) {
         self.is_reelected = true;
     }

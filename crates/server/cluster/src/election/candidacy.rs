@@ -6,7 +6,7 @@ use crate::data_plane::ReplicationState;
 use crate::detection::ExitDetector;
 use crate::epochs::Epochs;
 use crate::members::{Member, MemberKey, Members};
-use crate::message::{FailoverCause, Lossless, ToNode};
+use crate::message::{ExternalElection, FailoverCause, ToNode};
 use crate::rule::Rules;
 use alloc::format;
 use alloc::string::String;
@@ -73,8 +73,10 @@ impl Candidacy<'_> {
     pub(super) fn may_stand(&self) -> bool {
         let is_vacant = |(_, primary): (MemberKey, &Member)| {
             let has_failed = primary.is(flag::FAIL) || self.primary_has_exited();
-            // A lossless shard without slots still needs a serving copy to import any.
-            (primary.slots() > 0 || self.has_imports || self.data.lossless == Lossless::InSync)
+            // An externally elected shard without slots still needs a primary to import any.
+            (primary.slots() > 0
+                || self.has_imports
+                || self.data.external_election == ExternalElection::Eligible)
                 && (has_failed && !self.config.replica_no_failover || self.manual.is_ready())
         };
         self.members.me().is_replica() && self.members.my_primary().is_some_and(is_vacant)
@@ -89,17 +91,17 @@ impl Candidacy<'_> {
 
     pub(super) fn data_obstacle(&self) -> Option<DataObstacle> {
         let (factor, timeout) = (self.config.replica_validity_factor, self.config.node_timeout);
-        match self.data.lossless {
+        match self.data.external_election {
             _ if self.manual.is_ready() => None,
-            Lossless::OutOfSync => Some(DataObstacle::OutOfSync),
-            Lossless::Off if factor > 0 => {
+            ExternalElection::Ineligible => Some(DataObstacle::OutOfSync),
+            ExternalElection::Off if factor > 0 => {
                 let since_report = self.now.since(self.data.age_reported_at).as_millis();
                 let age = self.data.age.map(|age| age.saturating_add(since_report));
                 let limit = self.config.replica_ping_period * 1000 + timeout * factor;
                 let is_old = age.is_none_or(|age| age.saturating_sub(timeout) > limit);
                 is_old.then_some(DataObstacle::TooOld)
             }
-            Lossless::Off | Lossless::InSync => None,
+            ExternalElection::Off | ExternalElection::Eligible => None,
         }
     }
 

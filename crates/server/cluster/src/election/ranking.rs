@@ -3,7 +3,7 @@
 use super::voter::VOTE_EXCLUSION;
 use super::{Candidacy, Trigger};
 use crate::members::Member;
-use crate::message::Lossless;
+use crate::message::ExternalElection;
 use crate::rule::Rule;
 use machine::{Instant, Span};
 use wire::bus::flag;
@@ -40,8 +40,8 @@ impl Candidacy<'_> {
 
     /// Those that go before this node.
     fn better_siblings(&self) -> impl Iterator<Item = &Member> {
-        // In-sync replicas usually tie, and the loser's promise would stall the winner for seconds.
-        let breaks_ties = self.data.lossless == Lossless::InSync;
+        // Eligible replicas usually tie, and the loser would stall the winner for seconds.
+        let breaks_ties = self.data.external_election == ExternalElection::Eligible;
         let own = (self.data.offset, self.members.me().id());
         self.siblings().filter(|_| self.rules.applies(Rule::Rank)).filter(move |sibling| {
             sibling.data.offset > own.0
@@ -60,7 +60,11 @@ impl Candidacy<'_> {
         let (offset, own) = (self.data.offset, self.members.me().id());
         let tied =
             self.siblings().filter(|sibling| sibling.data.offset == offset && sibling.id() < own);
-        if self.data.lossless == Lossless::InSync { 0 } else { tied.count() as u64 }
+        if self.data.external_election == ExternalElection::Eligible {
+            0
+        } else {
+            tied.count() as u64
+        }
     }
 
     /// How many failed primaries have a smaller ID than this node's. Their shards elect one after

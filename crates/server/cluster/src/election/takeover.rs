@@ -1,5 +1,5 @@
-//! A replica replaces its primary without votes: by CLUSTER FAILOVER TAKEOVER, or because the
-//! witnesses of a lossless shard have elected it.
+//! A replica replaces its primary without votes: by CLUSTER FAILOVER TAKEOVER, or because it has
+//! won an external election.
 //!
 //! A partitioned replica does not know the newest epoch, nor which slots its shard has given away.
 //! With a new epoch it could take those back from the shard that has their keys. So it first claims

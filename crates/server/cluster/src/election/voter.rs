@@ -39,7 +39,7 @@ pub(crate) enum Denial {
     },
     NotAReplica,
     UnknownPrimary,
-    Lossless,
+    ExternalElection,
     /// The candidate says that its primary has exited, which this node may find out soon.
     NoEvidence,
     PrimaryIsUp,
@@ -66,7 +66,7 @@ impl fmt::Display for Denial {
             Denial::AlreadyVoted { epoch } => write!(f, "already voted for epoch {epoch}"),
             Denial::NotAReplica => f.write_str("it is a master node"),
             Denial::UnknownPrimary => f.write_str("I don't know its master"),
-            Denial::Lossless => {
+            Denial::ExternalElection => {
                 f.write_str("its master is in lossless mode, where the witnesses decide")
             }
             Denial::NoEvidence => f.write_str("its master is not known to be gone"),
@@ -119,8 +119,8 @@ impl Voter<'_> {
         // If the primary is this node and it is recovering, there is no lease to wait for.
         let has_exited = primary.has_exited() || primary.is(flag::MYSELF) && self.is_recovering;
         let may_write = !has_exited && self.now < self.grantor.grants_expire(primary, self.rules);
-        if primary.status.is_lossless && self.rules.applies(Rule::WitnessesDecide) {
-            Err(Denial::Lossless)
+        if primary.status.is_elected_externally && self.rules.applies(Rule::NoExternalVote) {
+            Err(Denial::ExternalElection)
         } else if !self.rules.applies(Rule::SilentPrimary) {
             Ok(())
         } else if !primary.is(flag::FAIL) && claims_exit && !has_exited {

@@ -183,7 +183,7 @@ impl Cluster {
             (own_flag::LOADING, self.data.loading),
             (own_flag::CONCEDED, conceded_to.is_some() && conceded_to == announced.replica_of),
             (own_flag::WITHDRAWN, !may_win),
-            (own_flag::LOSSLESS, me.status.is_lossless),
+            (own_flag::ELECTED_EXTERNALLY, me.status.is_elected_externally),
             (own_flag::GIVING, announced.primary && self.slots.given_job().is_some()),
             (own_flag::AWAITS_RESTART, me.status.awaits_restart),
         ];

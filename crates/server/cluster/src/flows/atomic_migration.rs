@@ -4,7 +4,7 @@
 use crate::announcer::Deferred;
 use crate::cluster::Cluster;
 use crate::markers::Job;
-use crate::message::{Lossless, MigrationReport, ToNode};
+use crate::message::{ExternalElection, MigrationReport, ToNode};
 use machine::{Level, Now, Out};
 use wire::bus::SlotSet;
 
@@ -43,7 +43,7 @@ impl Cluster {
         let may_claim = self.members.me().is_primary()
             && self.takeover.is_none()
             && self.is_leased(now)
-            && self.data.lossless != Lossless::OutOfSync
+            && self.data.external_election != ExternalElection::Ineligible
             && !self.storage.failing;
         let free = self.slots.free_imports(job, is_offered, &self.members);
         if may_claim && !free.is_empty() {

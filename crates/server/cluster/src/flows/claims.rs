@@ -84,7 +84,7 @@ impl Cluster {
             self.election.on_winner(claim.epoch, now.mono);
         }
         if outcome.needs_epoch {
-            self.rules.assert(Rule::WitnessLease, || !self.may_be_deposed(now));
+            self.rules.assert(Rule::ExternalLease, || !self.may_be_deposed(now));
             self.rules.mark(Mark::Outbid);
             self.epochs.bump(&mut self.members, out);
         }

@@ -5,7 +5,7 @@ use crate::bus::Probe;
 use crate::cluster::Cluster;
 use crate::detection::{self, HealthInputs, ProbeStep};
 use crate::members::{Member, MemberKey};
-use crate::message::Lossless;
+use crate::message::ExternalElection;
 use crate::rule::Mark;
 use crate::throttle::{Round, Throttle};
 use alloc::vec::Vec;
@@ -87,11 +87,11 @@ impl Cluster {
         }
     }
 
-    /// Whether refused connections count as evidence. An in-sync replica is elected by witnesses,
+    /// Whether refused connections count as evidence. An eligible replica is elected externally,
     /// so it needs no voters, of which its exited primary may be half.
     fn may_conclude(&self, now: Now, key: MemberKey) -> bool {
         let is_own_primary = self.members.my_primary().is_some_and(|(primary, _)| primary == key);
-        is_own_primary && self.data.lossless == Lossless::InSync
+        is_own_primary && self.data.external_election == ExternalElection::Eligible
             || detection::has_reachable_majority(&self.members, now.mono)
     }
 

@@ -134,7 +134,7 @@ impl Cluster {
         let is_silent = || !replaced.was_heard_within(self.config.timeout(), now.mono);
         let claim = Claim { sender: candidate, epoch: header.config_epoch, slots: &header.slots };
         rules.assert(Rule::SilentPrimary, || is_manual || replaced.has_exited() || is_silent());
-        rules.assert(Rule::WitnessesDecide, || !replaced.status.is_lossless);
+        rules.assert(Rule::NoExternalVote, || !replaced.status.is_elected_externally);
         rules.assert(Rule::CurrentSlots, || self.slots.newer_owner(claim, &self.members).is_none());
         self.send_inheritance(candidate, header, out);
         self.epochs.last_vote = epoch;

@@ -4,7 +4,7 @@ use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::lease::{LeaseReply, LeaseRequest, Standing};
 use crate::members::{Member, MemberKey};
-use crate::message::{Lossless, ToNode};
+use crate::message::{ExternalElection, ToNode};
 use crate::ownership::Claim;
 use crate::rule::{Mark, Rule};
 use crate::topology::Lease;
@@ -30,7 +30,10 @@ impl Cluster {
     pub(crate) fn renew_lease(&mut self, now: Now, out: &mut Out) {
         let standing = self.standing(now);
         if let Some(lease) = self.lease.renew(standing, &self.members, now.mono, &self.rules, out) {
-            let is_final = || self.takeover.is_none() || self.data.lossless == Lossless::OutOfSync;
+            let is_final = || {
+                self.takeover.is_none()
+                    || self.data.external_election == ExternalElection::Ineligible
+            };
             self.rules.assert(Rule::ProvisionalEpoch, || lease == Lease(None) || is_final());
             self.rules.assert(Rule::Recovery, || lease == Lease(None) || !self.is_recovering());
             self.send_to_data_plane(ToNode::Lease(lease), out);
@@ -71,16 +74,16 @@ impl Cluster {
             && self.rules.applies(Rule::NoEpochWhenReplaced)
     }
 
-    /// The same for the witnesses of a lossless shard, who wait for neither the write lease nor the
-    /// node timeout.
+    /// The same for an external election, which waits for neither the write lease nor the node
+    /// timeout.
     pub(crate) fn may_be_deposed(&self, now: Now) -> bool {
         // A replica that has been elected is a primary with the same shard ID.
         let is_in_shard = |(key, _)| self.members.share_shard(self.members.my_key(), key);
-        self.data.lossless != Lossless::Off
-            && self.data.witnessed_until <= now.mono
+        self.data.external_election.is_on()
+            && self.data.external_lease_end <= now.mono
             && (self.members.my_replicas().next().is_some()
                 || self.members.others().any(is_in_shard))
-            && self.rules.applies(Rule::WitnessLease)
+            && self.rules.applies(Rule::ExternalLease)
     }
 
     /// Whether this primary's leases show that it has no successor.

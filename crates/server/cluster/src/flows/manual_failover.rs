@@ -4,7 +4,7 @@
 use crate::announcer::Deferred;
 use crate::cluster::Cluster;
 use crate::members::{Member, MemberKey};
-use crate::message::{FailoverCause, Lossless, ToNode};
+use crate::message::{ExternalElection, FailoverCause, ToNode};
 use machine::{Level, Now, Out, Span};
 use wire::bus::{Body, Header, flag, packet_flag};
 
@@ -42,7 +42,7 @@ impl Cluster {
             return Ok(());
         }
         self.manual.force(now.mono);
-        if option == b"takeover" && self.data.lossless == Lossless::Off {
+        if option == b"takeover" && !self.data.external_election.is_on() {
             out.log(Level::Notice, format_args!("Taking over the master (user request)."));
             self.take_over_without_votes(now, FailoverCause::Takeover);
         } else {
@@ -73,7 +73,7 @@ impl Cluster {
         if !is_forced && (!is_linked || primary.is(flag::FAIL)) {
             return Err("Master is down or failed, please use CLUSTER FAILOVER FORCE");
         }
-        if is_forced && self.data.lossless == Lossless::OutOfSync {
+        if is_forced && self.data.external_election == ExternalElection::Ineligible {
             return Err(
                 "This replica is not in the shard's in-sync set. LOSSLESS TAKEOVER promotes \
                         it and discards the writes that it lacks",
@@ -87,7 +87,7 @@ impl Cluster {
     pub(crate) fn send_mfstart(&mut self, now: Now, out: &mut Out) {
         if let Some(conn) = self.members.my_primary().and_then(|(_, primary)| primary.conn())
             && self.data.linked
-            && self.data.lossless != Lossless::OutOfSync
+            && self.data.external_election != ExternalElection::Ineligible
             && self.manual.ask(self.storage.durable_epoch, now.mono)
         {
             self.send(conn, &self.packet(Body::ManualStart), out);

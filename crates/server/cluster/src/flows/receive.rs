@@ -224,7 +224,7 @@ impl Cluster {
         member.boot = header.holdfast.map(|own| own.boot_id);
         member.status.grant_duration = self.config.stated_duration(header);
         member.status.is_foreign = header.holdfast.is_none();
-        member.status.is_lossless = header.has_own_flag(own_flag::LOSSLESS);
+        member.status.is_elected_externally = header.has_own_flag(own_flag::ELECTED_EXTERNALLY);
         member.status.awaits_restart = header.has_own_flag(own_flag::AWAITS_RESTART);
         let is_ahead = header.has_own_flag(own_flag::LOADING) || header.offset > self.data.offset;
         member.times.restarted_ahead = (is_recovering(header) && is_ahead).then_some(now.mono);

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::members::Member;
-use crate::message::{Lossless, RecoveryReport, ToNode};
+use crate::message::{RecoveryReport, ToNode};
 use crate::recovery::Recovery;
 use crate::rule::{Mark, Rule};
 use alloc::vec::Vec;
@@ -69,7 +69,7 @@ impl Cluster {
                 self.send_to_data_plane(ToNode::CopyFromReplica, out);
             }
             Step::AwaitOperator => self.remind_operator(now, out),
-            Step::Serve if self.data.lossless != Lossless::Off => {
+            Step::Serve if self.data.external_election.is_on() => {
                 self.health.note_reelection();
                 self.end_recovery(now, "the witnesses have elected it", out);
             }

@@ -6,7 +6,7 @@ use crate::cluster::Cluster;
 use crate::data_plane::Followed;
 use crate::election::{Takeover, failover_cause};
 use crate::members::{Member, MemberKey, Status};
-use crate::message::{FailoverCause, Lineage, Lossless, Promotion, ToNode};
+use crate::message::{ExternalElection, FailoverCause, Lineage, Promotion, ToNode};
 use crate::ownership::grand_primary;
 use crate::rule::{Mark, Rule};
 use machine::{Level, Now, Out};
@@ -51,7 +51,7 @@ impl Cluster {
     }
 
     /// Claims the slots of `primary`, unless this node has stopped being its replica.
-    pub(crate) fn elected_by_witnesses(
+    pub(crate) fn on_elected_externally(
         &mut self,
         now: Now,
         primary: NodeId,
@@ -81,9 +81,9 @@ impl Cluster {
     pub(crate) fn confirm_takeover(&mut self, now: Now, out: &mut Out) {
         self.takeover.take_if(|_| !self.members.me().is_voter());
         let is_confirmed = |takeover: &mut Takeover| {
-            // Out of sync, the witnesses have elected another node since, whose claim must win.
+            // If it is ineligible, another node has been elected since, whose claim must win.
             takeover.is_accepted(&self.members, &self.lease, now.mono)
-                && self.data.lossless != Lossless::OutOfSync
+                && self.data.external_election != ExternalElection::Ineligible
         };
         if self.takeover.take_if(is_confirmed).is_some() {
             self.epochs.bump(&mut self.members, out);
@@ -159,10 +159,10 @@ impl Cluster {
     ) {
         // A primary without slots loses none to the replica that has replaced it.
         let successor = self.members.successor_of_empty(self.members.shard_primary());
-        // The witnesses may have elected this node in place of a node that had just lost the slots.
-        // Their holder cannot serve them, so this node has to replace it in a further election.
+        // An external election may have put this node in place of one that had just lost the
+        // slots. Their holder cannot serve them, so this node has to replace it in turn.
         let may_stand_again =
-            self.data.lossless != Lossless::Off && self.rules.applies(Rule::ElectedWithoutSlots);
+            self.data.external_election.is_on() && self.rules.applies(Rule::ElectedWithoutSlots);
         let newer = sender.filter(|sender| {
             self.slots.is_newer_primary(*sender, &self.members)
                 || may_stand_again && self.slots.has_slots_of_shard(*sender, &self.members)

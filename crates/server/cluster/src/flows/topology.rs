@@ -2,9 +2,10 @@
 
 use crate::cluster::Cluster;
 use crate::data_plane::ClusterView;
+use crate::data_plane::OwnerTable;
 use crate::members::{Member, MemberKey};
 use crate::message::ToNode;
-use crate::topology::{Endpoint, NodeView, Progress, Topology, UNASSIGNED};
+use crate::topology::{Endpoint, NodeView, Progress, SlotRun, Topology, UNASSIGNED};
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -49,28 +50,27 @@ impl Cluster {
     }
 
     /// The owner table. It is cached, because a topology is built ten times a second.
-    fn owners(&mut self) -> Arc<[u16]> {
-        let changes = [self.slots.version(), self.members.membership_version()];
-        if let Some((shown, owners)) = &self.view.owners
-            && *shown == changes
-        {
-            return Arc::clone(owners);
+    fn owners(&mut self) -> OwnerTable {
+        let versions = [self.slots.version(), self.members.membership_version()];
+        if let Some(table) = self.view.owners.as_ref().filter(|table| table.versions == versions) {
+            return table.clone();
         }
-        let mut owners = [UNASSIGNED; SLOTS];
-        for ((key, _), index) in self.order().into_iter().zip(0..) {
+        let (mut owners, mut runs) = ([UNASSIGNED; SLOTS], Vec::new());
+        for ((key, _), owner) in self.order().into_iter().zip(0..) {
             for (first, last) in self.slots.runs_of(key) {
-                owners[usize::from(first)..=usize::from(last)].fill(index);
+                owners[usize::from(first)..=usize::from(last)].fill(owner);
+                runs.push(SlotRun { first, last, owner });
             }
         }
-        let owners: Arc<[u16]> = Arc::from(owners.as_slice());
-        self.view.owners = Some((changes, Arc::clone(&owners)));
-        owners
+        runs.sort_unstable_by_key(|run| run.first);
+        let table = OwnerTable { versions, owners: owners.as_slice().into(), runs: runs.into() };
+        self.view.owners.insert(table).clone()
     }
 
     fn topology(&mut self) -> Topology {
         self.view.is_refresh_due = false;
         self.links.traffic.connections = self.links.iter().count() as u64;
-        let owners = self.owners();
+        let OwnerTable { owners, runs, .. } = self.owners();
         let order = self.order();
         let foreign = self.members.others().filter(|(_, member)| member.status.is_foreign);
         Topology {
@@ -79,11 +79,15 @@ impl Cluster {
             current_epoch: self.epochs.current,
             nodes: order.into_iter().map(|(_, member)| self.view(member)).collect(),
             owners,
+            runs,
             moving: self.slots.migrations(),
             released: self.slots.released(&self.members),
             ok: self.health.is_ok(),
             recovering: self.is_recovering(),
-            has_witness_failover: !self.members.iter().any(|(_, member)| member.status.is_foreign),
+            has_only_holdfast_nodes: !self
+                .members
+                .iter()
+                .any(|(_, member)| member.status.is_foreign),
             is_unsaved: self.storage.failing,
             size: self.health.size(),
             traffic: self.links.traffic,

@@ -250,7 +250,7 @@ impl Grantor {
             self.inherited.max(last_alive.map(|alive| alive + voter.status.grant_duration));
     }
 
-    /// Witnesses have elected `new`. Its predecessor needs their lease to serve, which has ended,
+    /// `new` has won an external election. The external lease of its predecessor has ended,
     /// so this node's grants to it no longer matter.
     pub(crate) fn on_fenced(&mut self, new: MemberKey) {
         self.waits.entry(new).and_modify(|wait| wait.until.clear());

@@ -97,12 +97,12 @@ pub(crate) struct Status {
     pub(crate) grant_duration: Span,
     /// Its last packet was that of a Redis or Valkey node.
     pub(crate) is_foreign: bool,
-    /// It is this node, and witnesses have elected it.
+    /// It is this node, and has won an external election.
     pub(crate) has_fenced: bool,
     /// It is this node, and has left its shard to be the primary of a new one.
     pub(crate) has_new_shard: bool,
-    /// Its shard is in lossless mode, so no replica gets a vote to replace it.
-    pub(crate) is_lossless: bool,
+    /// Its shard is elected externally, so no replica gets a vote to replace it.
+    pub(crate) is_elected_externally: bool,
 }
 
 /// The state of the outbound link to a node.

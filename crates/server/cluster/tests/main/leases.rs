@@ -1,7 +1,7 @@
 //! Leases while a third of the cluster is dead, and elections that must not wait.
 
 use crate::rig::{BOUND, Rig, SECOND, TIMEOUT};
-use cluster::message::Lossless;
+use cluster::message::ExternalElection;
 use machine::Span;
 
 /// The third shard is dead, so no claim is acknowledged by all voters any more.
@@ -41,22 +41,22 @@ fn a_primary_writes_after_a_restart_with_an_acknowledged_claim() {
 #[test]
 fn only_a_reelected_primary_to_which_every_node_has_replied_skips_the_startup_delay() {
     let cases = [
-        (Lossless::InSync, None, true),
-        (Lossless::InSync, Some(5), false),
-        (Lossless::Off, None, false),
+        (ExternalElection::Eligible, None, true),
+        (ExternalElection::Eligible, Some(5), false),
+        (ExternalElection::Off, None, false),
     ];
-    for (lossless, silent, skips) in cases {
+    for (election, silent, skips) in cases {
         let mut rig = Rig::running(1);
         // Its replica has no newer data, and does not stand.
         rig.servers[0].seen.borrow_mut().frozen = true;
-        rig.servers[3].seen.borrow_mut().lossless = Lossless::OutOfSync;
+        rig.servers[3].seen.borrow_mut().external_election = ExternalElection::Ineligible;
         rig.run(SECOND);
         rig.cut(silent.as_slice());
         rig.kill(0);
         rig.restart(0);
-        rig.servers[0].seen.borrow_mut().lossless = lossless;
+        rig.servers[0].seen.borrow_mut().external_election = election;
         let serves = |rig: &Rig| rig.writer(0) == Some(0) && rig.topology(0).ok;
-        assert_eq!(rig.until(SECOND, serves), skips, "{lossless:?}, {silent:?}");
+        assert_eq!(rig.until(SECOND, serves), skips, "{election:?}, {silent:?}");
         rig.wait("it serves", Span::secs(3), serves);
     }
 }

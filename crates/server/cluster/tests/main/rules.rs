@@ -5,7 +5,7 @@ use crate::rig::{BOUND, REMOVED, Rig, SECOND, TIMEOUT};
 use crate::stub::Link;
 use crate::{best_replica, failover_races, leases, migration, migration_end, single_faults};
 use cluster::Rule;
-use cluster::message::{Lossless, PacketFilter, ToCluster};
+use cluster::message::{ExternalElection, PacketFilter, ToCluster};
 use machine::Span;
 use sim::InboundPolicy;
 
@@ -48,7 +48,7 @@ fn case(rule: Rule) -> (fn(), &'static str) {
         Rule::SilentPrimary => (only_the_replicas_see_an_exit, "a working primary was replaced"),
         Rule::VoteMajority => (a_minority_forces_a_failover, "a working primary was replaced"),
         Rule::CurrentSlots => (a_replica_has_missed_a_failover, "a working primary was replaced"),
-        Rule::WitnessesDecide => (a_replica_has_missed_lossless_mode, "it was elected"),
+        Rule::NoExternalVote => (a_replica_has_missed_lossless_mode, "it was elected"),
         Rule::Drain => (
             failover_races::a_candidate_applies_the_writes_received_during_its_election,
             "are lost",
@@ -71,7 +71,7 @@ fn case(rule: Rule) -> (fn(), &'static str) {
         Rule::NoEpochWhenReplaced => {
             (migration_end::a_replaced_primary_gains_no_epoch_by_setslot, "it has a new epoch")
         }
-        Rule::WitnessLease => {
+        Rule::ExternalLease => {
             (a_deposed_target_sees_a_later_epoch_of_its_source, "it has a new epoch")
         }
         Rule::ElectedWithoutSlots => {
@@ -281,7 +281,7 @@ fn a_replica_has_missed_a_failover() {
 
 fn a_replica_has_missed_lossless_mode() {
     let mut rig = Rig::running(1);
-    rig.servers[0].seen.borrow_mut().lossless = Lossless::InSync;
+    rig.servers[0].seen.borrow_mut().external_election = ExternalElection::Eligible;
     rig.run(Span::secs(2));
     rig.kill(0);
     rig.run(BOUND);
@@ -291,7 +291,7 @@ fn a_replica_has_missed_lossless_mode() {
 /// The replica's view is that after its primary has stepped down to an earlier primary.
 fn the_witnesses_elect_a_replica_that_inherits_no_slot() {
     let mut rig = Rig::running(1);
-    rig.servers[3].seen.borrow_mut().lossless = Lossless::InSync;
+    rig.servers[3].seen.borrow_mut().external_election = ExternalElection::Eligible;
     rig.run(SECOND);
     rig.cut(&[3]);
     let topology = rig.topology(3);
@@ -406,7 +406,7 @@ fn with_outdated_source() -> Rig {
 /// witnesses may have elected.
 fn a_deposed_target_sees_a_later_epoch_of_its_source() {
     let mut rig = with_outdated_source();
-    rig.servers[1].seen.borrow_mut().lossless = Lossless::InSync;
+    rig.servers[1].seen.borrow_mut().external_election = ExternalElection::Eligible;
     rig.run(SECOND);
     let epoch = rig.epoch(1);
     rig.world.heal_all();

@@ -1,7 +1,7 @@
 //! A stub data plane without data: it replies to the control plane and records its messages.
 
 use authority::restart::StartupData;
-use cluster::message::{DataPlaneState, Lossless, RecoveryReport, ToCluster, ToNode};
+use cluster::message::{DataPlaneState, ExternalElection, RecoveryReport, ToCluster, ToNode};
 use cluster::topology::{Lease, Topology};
 use machine::{Address, Event, Instant, Machine, Now, Out, Span};
 use std::cell::RefCell;
@@ -38,7 +38,7 @@ pub(crate) struct Seen {
     pub(crate) endless: Option<u64>,
     pub(crate) link: Link,
     /// It never has a lease from the witnesses.
-    pub(crate) lossless: Lossless,
+    pub(crate) external_election: ExternalElection,
     pub(crate) following: Option<String>,
     pub(crate) offset: u64,
     /// The key count to report for any slot.
@@ -111,8 +111,8 @@ impl Stub {
             linked,
             data_age_ms,
             loading,
-            lossless: seen.lossless,
-            witnessed_until: Instant(0),
+            external_election: seen.external_election,
+            external_lease_end: Instant(0),
         };
         out.send_message(self.cluster, Box::new(state));
         // It waits for no replication handshake unless its link is down, and copies nothing.
@@ -214,7 +214,7 @@ impl Stub {
             ToNode::GivenUp(_) | ToNode::RefusedNode => {}
             ToNode::Forwarded { .. } | ToNode::FailoverAborted { .. } => {}
             ToNode::ResumeGive(_) | ToNode::MigrationApplied { .. } | ToNode::Claimed { .. } => {}
-            ToNode::AskWitnesses { .. } => panic!("the stub is never in lossless mode"),
+            ToNode::RequestElection { .. } => panic!("the stub is never in lossless mode"),
             ToNode::Message(message) => seen.messages.push(message),
             ToNode::Note { number, text } => {
                 self.note(&text, &seen);

@@ -8,10 +8,10 @@ use crate::rule::Rule;
 /// Once all of them are back with their directories, and so with their node IDs, the one with the
 /// most data takes over. Without persistence, that is an empty one.
 pub(super) fn take_over<'o>(seen: &Observation<'o>) -> Planned {
-    for lost in seen.members().filter(|node| node.lossless.is_lost) {
+    for lost in seen.members().filter(|node| node.lossless.service.is_lost()) {
         let shard = seen.members().filter(|node| node.lossless.shard == lost.lossless.shard);
         let is_back = |node: &Node<'o>| {
-            node.lossless.is_lost
+            node.lossless.service.is_lost()
                 && node.directives.may_take_over
                 && node.lossless.term == lost.lossless.term
         };
@@ -21,7 +21,7 @@ pub(super) fn take_over<'o>(seen: &Observation<'o>) -> Planned {
             .iter()
             .map(|id| shard.clone().find(|node| node.node == *id).filter(is_back));
         let is_whole = copies.collect::<Option<Vec<_>>>().is_some() || !Rule::WholeSet.applies();
-        if !is_whole || shard.clone().any(|node| !node.lossless.is_lost) {
+        if !is_whole || shard.clone().any(|node| !node.lossless.service.is_lost()) {
             continue;
         }
         // A server that had left the set may have saved later than those in it.

@@ -19,16 +19,19 @@ pub(super) fn repair(layout: &Layout<'_>) -> Planned {
 /// Gives a replica to a shard that cannot do without its stopping servers. Without a spare, another
 /// shard has to give up a replica: one that it can do without, or any if data would be lost.
 pub(super) fn rescue<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Planned {
-    let staying =
-        |shard: &Shard<'o>| shard.nodes().filter(|node| !node.activity.is_stopping).count();
+    let staying = |shard: &Shard<'o>| {
+        shard.nodes().filter(|node| !node.activity.lifecycle.is_stopping()).count()
+    };
     let short = layout.shards.iter().filter_map(|shard| {
-        let waiting = shard.nodes().find(|node| node.activity.is_retained)?;
+        let waiting = shard.nodes().find(|node| node.activity.lifecycle.is_retained())?;
         (staying(shard) < shard.primary.copies_to_stay()).then_some((shard, waiting))
     });
     let Some((shard, waiting)) = short.min_by_key(|(shard, _)| staying(shard)) else {
         return Ok(());
     };
-    let stays = |node: &Node<'o>| !node.activity.is_stopping && !node.directives.is_witness_only;
+    let stays = |node: &Node<'o>| {
+        !node.activity.lifecycle.is_stopping() && !node.directives.is_witness_only
+    };
     if let Some(node) =
         layout.free.iter().copied().find(|node| stays(node) && !node.activity.is_starting)
     {
@@ -137,7 +140,8 @@ fn remove_copy<'o>(layout: &Layout<'o>, shard: &Shard<'o>) -> Planned {
             Err(Next::Wait(format!("Waiting for {node}, which is stopping")))
         }
         Some(node) => {
-            Rule::KeepSuccessor.assert(shard.nodes().all(|node| !node.activity.is_stopping));
+            Rule::KeepSuccessor
+                .assert(shard.nodes().all(|node| !node.activity.lifecycle.is_stopping()));
             Rule::Healthy.assert(layout.is_whole && shard.syncing().is_none());
             Rule::AddFirst.assert(layout.kept_in(shard) > layout.shape.replicas);
             step(node, Order::Release, format!("Removing the surplus replica {node} of {primary}"))

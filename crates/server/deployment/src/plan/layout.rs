@@ -56,7 +56,8 @@ impl<'o> Shard<'o> {
 
     /// A server that is about to exit. It may count on each of the other copies.
     pub(super) fn stopping(&self) -> Option<Node<'o>> {
-        self.nodes().find(|node| node.activity.is_stopping && Rule::KeepSuccessor.applies())
+        self.nodes()
+            .find(|node| node.activity.lifecycle.is_stopping() && Rule::KeepSuccessor.applies())
     }
 
     /// A server that is not in sync yet.
@@ -187,7 +188,7 @@ impl<'o> Layout<'o> {
 
     /// A sentence about keys that are not served.
     pub(super) fn outage(&self, seen: &Observation<'_>) -> Option<String> {
-        let text = match seen.members().find(|node| node.lossless.is_lost) {
+        let text = match seen.members().find(|node| node.lossless.service.is_lost()) {
             Some(node) => format!(
                 "No in-sync copy of the shard of {node} is left among the running servers. Start \
                  any others, or run holdfast lossless recover"

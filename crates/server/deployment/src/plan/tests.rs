@@ -8,6 +8,7 @@ use crate::observation::{Absent, Node, Observation};
 use crate::order::Order;
 use crate::report;
 use crate::report::Report;
+use crate::report::{Lifecycle, Service};
 use crate::rule::{REMOVED, Rule};
 use lossless::{Address, DeploymentId, ShardId, Sickness, WitnessId, WitnessRef};
 use machine::{Instant, Span};
@@ -263,8 +264,9 @@ fn auto_takeover_needs_the_whole_in_sync_set_and_chooses_the_highest_offset() {
         World::formed(3, 1, 2).with(1, |report| report.replication.offset = 7).with_all(|report| {
             (report.lossless.is_serving, report.activity.is_leader, report.lossless.is_in_sync) =
                 (false, false, false);
-            (report.lossless.is_lost, report.directives.may_take_over, report.lossless.data_term) =
-                (true, true, 1);
+            report.lossless.service = Service::Lost;
+            report.directives.may_take_over = true;
+            report.lossless.data_term = 1;
         });
     crashed.expect("step: Making h1:1 the only copy");
     crashed.clone().with(2, |report| report.node = "new".into()).expect("problem: No in-sync copy");
@@ -426,7 +428,8 @@ fn removal_case(rule: Rule) -> (World, &'static str) {
     let crash = |report: &mut Report| {
         (report.lossless.is_serving, report.activity.is_leader, report.lossless.is_in_sync) =
             (false, false, false);
-        (report.lossless.is_lost, report.directives.may_take_over) = (true, true);
+        report.lossless.service = Service::Lost;
+        report.directives.may_take_over = true;
     };
     let fewer = World::formed(4, 1, 3).with_all(|report| report.directives.shape.replicas = 2);
     match rule {
@@ -535,7 +538,8 @@ impl World {
     fn stopping(self, indexes: &[usize], is_retained: bool) -> Self {
         indexes.iter().fold(self, |world, index| {
             world.with(*index, |own| {
-                (own.activity.is_stopping, own.activity.is_retained) = (true, is_retained)
+                own.activity.lifecycle =
+                    if is_retained { Lifecycle::Retained } else { Lifecycle::Stopping };
             })
         })
     }

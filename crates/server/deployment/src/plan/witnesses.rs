@@ -89,8 +89,9 @@ pub(super) fn choose<'o>(
 }
 
 fn best<'o>(seen: &Observation<'o>, layout: &Layout<'o>) -> Vec<Node<'o>> {
-    let candidates =
-        seen.members().filter(|node| node.entry.is_some() && !node.activity.is_stopping);
+    let candidates = seen
+        .members()
+        .filter(|node| node.entry.is_some() && !node.activity.lifecycle.is_stopping());
     choose(candidates, layout, current(seen))
 }
 
@@ -100,7 +101,7 @@ pub(super) fn repair<'o>(seen: &Observation<'o>, layout: &Layout<'o>, patience: 
     let find = |witness| seen.members().find(|node| is_witness(*node, witness));
     let is_expected = seen.absent.iter().any(|absent| absent.duration < patience)
         || patience > Span(0) && seen.nodes.iter().any(|node| node.as_witness.witness.is_none());
-    if current(seen).iter().filter_map(find).any(|node| node.activity.is_retained) {
+    if current(seen).iter().filter_map(find).any(|node| node.activity.lifecycle.is_retained()) {
         let staying = best(seen, layout);
         if staying.len() >= 3 || current(seen).iter().all(|witness| find(witness).is_some()) {
             return apply(seen, &staying);
@@ -120,8 +121,9 @@ pub(super) fn repair<'o>(seen: &Observation<'o>, layout: &Layout<'o>, patience: 
 
 /// Names a witness that waits to stop in vain.
 pub(super) fn check_successors(seen: &Observation<'_>) -> Planned {
-    let staying = seen.members().filter(|node| !node.activity.is_stopping).count();
-    match seen.members().find(|node| node.activity.is_retained).filter(|_| staying < 3) {
+    let staying = seen.members().filter(|node| !node.activity.lifecycle.is_stopping()).count();
+    match seen.members().find(|node| node.activity.lifecycle.is_retained()).filter(|_| staying < 3)
+    {
         Some(node) => Err(Next::Problem(format!(
             "{node} waits to stop, but fewer than three servers remain as witnesses. Add a server"
         ))),

@@ -1,6 +1,7 @@
 //! The groups of a report's fields. In the text form, each field has only its own name.
 
 use super::field::Field;
+use super::states::{Lifecycle, Service};
 use crate::declaration::Shape;
 use crate::settings::{Login, Stamp, Version};
 use lossless::{ShardId, Sickness, WitnessId, WitnessRef};
@@ -9,11 +10,16 @@ use std::fmt;
 use wire::words::one_line;
 
 macro_rules! group {
-    ($(#[$group_doc:meta])* $group:ident; $($(#[$doc:meta])* $name:ident: $type:ty,)*) => {
+    (
+        $(#[$group_doc:meta])* $group:ident;
+        $($(#[$doc:meta])* $name:ident: $type:ty,)*
+        $(; $(#[$state_doc:meta])* $state:ident: $state_type:ty,)?
+    ) => {
         $(#[$group_doc])*
         #[derive(Clone, PartialEq, Eq, Debug, Default)]
         pub struct $group {
             $($(#[$doc])* pub $name: $type,)*
+            $($(#[$state_doc])* pub $state: $state_type,)?
         }
 
         impl $group {
@@ -21,7 +27,9 @@ macro_rules! group {
             pub(super) fn read(&mut self, name: &str, value: &str) -> Option<()> {
                 match name {
                     $(stringify!($name) => self.$name = Field::parse(value)?,)*
-                    _ => {}
+                    _ => {
+                        $(self.$state.read(name, value)?;)?
+                    }
                 }
                 Some(())
             }
@@ -30,6 +38,7 @@ macro_rules! group {
         impl fmt::Display for $group {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 $(writeln!(f, "{}:{}", stringify!($name), one_line(&self.$name.show()))?;)*
+                $(self.$state.fmt(f)?;)?
                 Ok(())
             }
         }
@@ -66,14 +75,13 @@ group! {
     is_starting: bool,
     /// It is migrating slots, failing over, shutting down or saving data that it is to discard.
     is_busy: bool,
-    /// It has been asked to stop.
-    is_stopping: bool,
-    /// It delays that until the manager has replaced it: see [`Need`](crate::Need).
-    is_retained: bool,
     /// It is going to be removed if it holds no data: see [`Order`](crate::Order).
     expects_removal: bool,
     /// It has job workers, and holds their blocking pops because a member has asked for that.
     holds_pops: bool,
+    ;
+    /// Whether it is stopping.
+    lifecycle: Lifecycle,
 }
 
 group! {
@@ -110,10 +118,6 @@ group! {
     is_serving: bool,
     /// Its copy is in the in-sync set, as far as it knows.
     is_in_sync: bool,
-    /// The witnesses report that some copy holds the lease.
-    is_served: bool,
-    /// It is out of sync, and the witnesses report that no copy is serving.
-    is_lost: bool,
     /// The node IDs in the in-sync set.
     copies: Vec<String>,
     /// The fewest copies with which its shard accepts writes and keeps its data in a restart.
@@ -126,6 +130,9 @@ group! {
     is_changing_witnesses: bool,
     /// The shard's witnesses, while a majority of them answers and knows of no later record.
     current_witnesses: Vec<WitnessRef>,
+    ;
+    /// What the witnesses report about its shard.
+    service: Service,
 }
 
 group! {

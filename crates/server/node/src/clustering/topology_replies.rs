@@ -1,6 +1,6 @@
 //! Formats the topology for CLUSTER NODES, CLUSTER SLOTS and CLUSTER SHARDS.
 
-use cluster::topology::{ClientLink, Endpoint, UNASSIGNED};
+use cluster::topology::{ClientLink, Endpoint, SlotRun};
 use cluster::{NodeView, Topology};
 use machine::Peer;
 use session::Session;
@@ -63,25 +63,10 @@ fn flags(node: &NodeView) -> String {
     words.join(",")
 }
 
-/// Runs of slots with the same owner: first, last, index of the owner.
-fn runs(topology: &Topology) -> Vec<(u16, u16, u16)> {
-    let mut runs: Vec<(u16, u16, u16)> = Vec::new();
-    for (slot, owner) in topology.owners.iter().enumerate() {
-        let slot = slot as u16;
-        match runs.last_mut() {
-            Some((_, last, same)) if *same == *owner && *last + 1 == slot => *last = slot,
-            _ => runs.push((slot, slot, *owner)),
-        }
-    }
-    runs.retain(|(_, _, owner)| *owner != UNASSIGNED);
-    runs
-}
-
 /// CLUSTER SLOTS.
 pub(crate) fn slots(topology: &Topology, prefer: &str, link: ClientLink, reply: &mut Reply<'_>) {
-    let runs = runs(topology);
-    reply.array(runs.len());
-    for (first, last, owner) in runs {
+    reply.array(topology.runs.len());
+    for &SlotRun { first, last, owner } in topology.runs.iter() {
         let owner = &topology.nodes[usize::from(owner)];
         let mut replicas: Vec<&NodeView> =
             topology.replicas(owner.id).filter(|node| !node.fail && !node.data.loading).collect();

@@ -71,8 +71,7 @@ impl Node {
                 session.waiting.begin(Awaited::Settings);
                 session.waiting.end(Awaited::Rewrite);
             }
-            self.changes.push(completion.conn, Edit::Share(changed));
-            self.manager.wake();
+            self.member.change_settings(completion.conn, Edit::Share(changed));
         }
         if is_loaded {
             self.config.admission.acl = acl;
@@ -85,7 +84,7 @@ impl Node {
     pub(crate) fn disconnect_user(&mut self, conn: ConnId, out: &mut Out) {
         // A client that has made the change gets its reply first.
         if let Some(session) =
-            self.sessions.get_mut(conn).filter(|_| self.changes.has_written(conn))
+            self.sessions.get_mut(conn).filter(|_| self.member.has_changed_settings(conn))
         {
             session.closing = true;
             return;
@@ -93,8 +92,7 @@ impl Node {
         // Its waiting request must not run before the connection has closed.
         self.pause.forget(conn);
         self.blocking.forget(conn);
-        self.changes.forget(conn);
-        self.verification.forget(conn);
+        self.member.drop_requests(conn);
         self.sessions.disconnect(conn, out);
     }
 

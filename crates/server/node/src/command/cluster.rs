@@ -22,7 +22,7 @@ const NOT_INTEGER: &str = "ERR value is not an integer or out of range";
 
 impl Node {
     /// Runs a CLUSTER subcommand.
-    pub(super) fn cluster_command(
+    pub(crate) fn cluster_command(
         &mut self,
         id: CommandId,
         args: &[&[u8]],

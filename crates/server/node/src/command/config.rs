@@ -22,7 +22,7 @@ const AOF_ERROR: &str = "ERR CONFIG SET failed (possibly related to argument 'ap
 
 impl Node {
     /// CONFIG SET: applies all the directives or none.
-    pub(super) fn config_set(
+    pub(crate) fn config_set(
         &mut self,
         words: &[&[u8]],
         session: &mut Session,
@@ -58,7 +58,7 @@ impl Node {
     ///
     /// # Errors
     /// The error reply.
-    pub(super) fn parse_config_set(
+    pub(crate) fn parse_config_set(
         &self,
         words: &[&[u8]],
         session: &Session,
@@ -217,13 +217,13 @@ impl Node {
             self.shutdown.set_proxy(proxy.address);
             match &mut self.clustering {
                 Some(clustering) => clustering.set_proxy(proxy.address),
-                None => self.proxy_route.set_forwarder(proxy.address),
+                None => self.member.set_forwarder(proxy.address),
             }
             let mut config = self.config.with(&changes);
             config.admission.max_clients = proxy.max_clients;
             config.clients.possible = proxy.client_files;
             self.apply_config(config, out);
-            self.manager.wake();
+            self.member.wake_manager();
             None
         });
         let outcome = outcome.map_err(|why| proxy_error(&why));

@@ -89,7 +89,8 @@ impl Node {
         }
         let outcome = change.and_then(|change| {
             let texts = &mut self.data.keyspace.functions;
-            if !change.repeats_delivery(&self.libraries, texts) {
+            let shared = self.member.libraries();
+            if !shared.is_some_and(|shared| change.repeats_delivery(shared, texts)) {
                 change.apply(self.scripting.libraries(), texts, cx.out)?;
                 record_effects(id, args, &mut self.data.effects);
             }

@@ -111,7 +111,7 @@ impl Node {
         let batch =
             if self.files.aof().is_on() { self.files.aof_mut().record_write(None) } else { 0 };
         let commit = self.clustering.as_mut().map_or(0, ClusterState::keys_migrated);
-        let lossless = self.held.record_change();
+        let lossless = self.member.record_change();
         if let Some(session) = requester.and_then(|requester| self.sessions.get_mut(requester)) {
             let written = &mut session.written;
             (written.offset, written.batch) = (Some(self.stream.end()), batch);

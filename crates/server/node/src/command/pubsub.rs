@@ -40,7 +40,7 @@ impl Node {
         self.stream.on_effect();
         let is_in_history = self.keep_message(topic, args, cx.now.mono);
         let is_kept = is_in_history || session.recorder().is_some();
-        let batch = self.held.record_message(is_kept, session);
+        let batch = self.member.held_mut().and_then(|held| held.record_message(is_kept, session));
         let reached = self.subscriptions.publish(topic, channel, message, batch.is_some());
         match &mut self.clustering {
             Some(clustering) => {
@@ -94,7 +94,7 @@ impl Node {
     /// Messages that reveal a write wait until it is on disk, and committed.
     pub(crate) fn message_barriers(&self) -> [Option<OutputBarrier>; 2] {
         let synced = self.files.aof().unsynced_batch(&self.stream).map(OutputBarrier::Offset);
-        [synced, self.held.barrier()]
+        [synced, self.member.held().and_then(|held| held.barrier())]
     }
 
     pub(crate) fn delivery<'d>(&self, barriers: &'d [Option<OutputBarrier>]) -> Delivery<'d> {

@@ -1,17 +1,13 @@
 //! REPLICAOF, FAILOVER, REPLCONF, PSYNC, SYNC, ROLE and the replication section of INFO.
 
-use crate::delayed_request::DelayedRequest;
-use crate::lossless_mode::{Answer, Goal};
 use crate::node::Node;
 use crate::recovery::REFUSAL_HINT;
 use crate::request::RequestContext;
 use cluster::message::FailoverCause;
-use lossless::Motive;
 use machine::{Action, Level, Now, SocketOption};
 use replication::{Link, PsyncDecision, ReplconfReply, ReplicationId, Target};
-use session::{Awaited, Requests, Session};
+use session::{Awaited, Session};
 use std::fmt::{Display, Write};
-use wire::command::{self, CommandId};
 use wire::number;
 use wire::reply::Reply;
 
@@ -52,7 +48,7 @@ impl Node {
             );
             return reply.simple("OK Already connected to specified master");
         }
-        if self.is_member() || self.lossless.tenure().is_some() {
+        if self.is_member() || self.member.is_elected() {
             return reply.error(
                 "ERR The deployment assigns the roles. To change the primary, send it FAILOVER",
             );
@@ -121,19 +117,7 @@ impl Node {
             return Err("ERR PSYNC FAILOVER refused: this node is shutting down.");
         }
         if self.needs_election() {
-            // A primary returns its role by itself, and must keep it if this node could not serve.
-            if self.lossless.cannot_save() || self.files.aof().write_error().is_some() {
-                return Err("ERR PSYNC FAILOVER refused: this node cannot write its files.");
-            }
-            // The PSYNC runs again when the witnesses have elected this node.
-            let mut requests = Requests::default();
-            requests.push(command::get(CommandId::Psync), &args[..3], &[]);
-            let answer = Answer::Run(DelayedRequest { conn: session.conn, requests, waited: None });
-            let goal = Goal::Promotion(FailoverCause::Manual);
-            self.lossless.stand(Motive::Requested, cx.now.mono);
-            self.lossless.add_request(session.conn, goal, answer, cx.now.mono);
-            session.waiting.begin(Awaited::Witnesses);
-            return Ok(());
+            return self.stand_for_failover(args, session, cx);
         }
         if self
             .replica_links
@@ -173,10 +157,8 @@ impl Node {
         let answer = self.replica_links.replconf(session.conn, &args[1..], cx.now.mono);
         let mut reply = Reply::new(cx.buffer, session.protocol);
         match answer {
-            ReplconfReply::Ok => match self.lossless.protocol().record() {
-                Some(record) if args.get(1) == Some(&&b"copy"[..]) => {
-                    reply.simple(&record.to_string())
-                }
+            ReplconfReply::Ok => match self.member.record_text() {
+                Some(record) if args.get(1) == Some(&&b"copy"[..]) => reply.simple(&record),
                 _ => reply.ok(),
             },
             ReplconfReply::Error(text) => reply.error(&text),
@@ -191,7 +173,7 @@ impl Node {
     /// because this node would act on what it reports.
     fn verify_node_id(&self, id: &[u8], session: &mut Session, cx: &mut RequestContext<'_>) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
-        let member = self.is_member().then(|| Some(self.member.id()));
+        let member = self.member.node_id().map(Some);
         match self
             .clustering
             .as_ref()
@@ -313,7 +295,7 @@ impl Node {
             return Some(format!("ERR The replica {}", wire::release::TOO_OLD));
         }
         let recovering = self.clustering.as_ref().is_some_and(|cluster| cluster.is_recovering());
-        let is_unelected = self.needs_witness_lease() && self.lossless.tenure().is_none();
+        let is_unelected = self.needs_witness_lease() && !self.member.is_elected();
         if (is_unelected || self.has_outdated_role()) && self.invites_replicas() {
             return Some(replication::COPY_LOST.into());
         }
@@ -349,8 +331,8 @@ impl Node {
             cx.out.act(Action::SetSocketOption { conn: session.conn, option: SocketOption::Nagle });
         }
         cx.out.hold_writes(true);
-        if self.lossless.is_enrolled() {
-            self.lossless.wake();
+        if self.member.is_enrolled() {
+            self.member.wake_shard();
         }
         self.stream.mark_synced()
     }
@@ -403,7 +385,7 @@ impl Node {
         if let Some(id) = self.group_id() {
             line("sentinel_group", &format_args!("{id:016x}"));
         }
-        self.lossless.info(&self.lossless_context(now.mono), &mut line);
+        self.lossless_fields(now.mono, &mut line);
         line("master_failover_state", &self.failover.name());
         line("master_replid", &self.stream.identity().id);
         match self.stream.identity().previous {
@@ -474,7 +456,7 @@ impl Node {
         if self.stream.has_diverged() {
             line("master_diverged", &1);
         }
-        let is_out_of_sync = self.lossless.is_out_of_sync();
+        let is_out_of_sync = self.member.is_out_of_sync();
         line("slave_priority", &if is_out_of_sync { 0 } else { self.config.repl.priority });
         line("slave_read_only", &u8::from(self.config.replica.read_only));
         line("replica_announced", &u8::from(self.config.repl.announced));

@@ -70,9 +70,9 @@ impl Node {
             (self.role.is_replicating() && !link.is_up() && !may_serve_stale, "primary link down"),
             (is_alone, "not in a cluster"),
             (is_down, "cluster down"),
-            (is_unsaved && !self.lossless.is_serving(), "cannot save nodes.conf"),
+            (is_unsaved && !self.member.is_serving(), "cannot save nodes.conf"),
             (self.awaits_place(), "not in its place in the deployment"),
-            (self.lossless.has_timed_out() && !is_spare, "no lossless lease"),
+            (self.member.has_timed_out() && !is_spare, "no lossless lease"),
             (self.scripting.is_slow(), "busy script"),
         ];
         reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
@@ -83,8 +83,8 @@ impl Node {
         let topology = self.clustering.as_ref().and_then(ClusterState::topology);
         let files = [
             (topology.is_some_and(|topology| topology.is_unsaved), "cluster"),
-            (self.lossless.cannot_save(), "lossless"),
-            (self.witness.cannot_save(), "witness"),
+            (self.member.cannot_save_state(), "lossless"),
+            (self.member.cannot_save_as_witness(), "witness"),
         ];
         files.into_iter().filter_map(|(has_failed, name)| has_failed.then_some(name)).collect()
     }
@@ -102,7 +102,7 @@ impl Node {
         }
         status.field("databases", self.data.keyspace.databases());
         status.field("unsaved_state_file_count", self.unsaved_state_files().len());
-        let sickness = self.lossless.protocol().sickness().filter(|_| self.lossless.is_enrolled());
+        let sickness = self.member.sickness().filter(|_| self.member.is_enrolled());
         status.field("lossless_health", sickness.map_or("ok".into(), |cause| cause.to_string()));
         status.field("script_busy", u8::from(self.scripting.is_slow()));
         status.field("replica_diverged", u8::from(self.stream.has_diverged()));

@@ -5,7 +5,7 @@ use crate::blocked::hold;
 use crate::clustering::ClusterState;
 use crate::node::Node;
 use authority::access::{Authority, Operation, Verdict, WitnessLease};
-use authority::mode::{ModeChange, Position, Requirement};
+use authority::mode::{Position, Requirement};
 use session::gate;
 
 impl Node {
@@ -27,7 +27,7 @@ impl Node {
             witness_lease: match self.requirement() {
                 Requirement::Nothing => WitnessLease::NotNeeded,
                 Requirement::Lease | Requirement::Shard | Requirement::Placement => {
-                    self.lossless.lease()
+                    self.member.lease()
                 }
                 Requirement::Operator => WitnessLease::Missing,
             },
@@ -43,7 +43,7 @@ impl Node {
     #[inline]
     pub(crate) fn requirement(&self) -> Requirement {
         let clustering = self.clustering.as_ref();
-        self.lossless.mode().requirement(Position {
+        self.member.mode().requirement(Position {
             is_replica: self.role.is_replica(),
             is_clustered: clustering.is_some(),
             has_slots: clustering.is_some_and(ClusterState::holds_slots)
@@ -61,31 +61,19 @@ impl Node {
     pub(crate) fn is_in_sync_replica(&self, now: machine::Instant) -> bool {
         self.role.is_replica()
             && self.primary_link.is_up()
-            && self.lossless.is_in_sync()
-            && self.lossless.protocol().has_witness_majority(now)
+            && self.member.is_in_sync()
+            && self.member.has_witness_majority(now)
     }
 
     /// Whether this server has stopped for good.
     #[inline]
     pub(crate) fn is_superseded(&self) -> bool {
-        self.lossless.mode().supersession().is_some()
-    }
-
-    /// Changes the mode, which the directive `lossless` then shows.
-    pub(crate) fn change_mode(&mut self, change: ModeChange) {
-        self.lossless.change_mode(change);
-        self.show_mode();
-    }
-
-    /// Updates the directive `lossless`, for CONFIG GET and CONFIG REWRITE.
-    pub(crate) fn show_mode(&mut self) {
-        self.config.lossless.on = self.lossless.mode().is_lossless();
+        self.member.mode().supersession().is_some()
     }
 
     /// When the lease from the witnesses ends, if this node needs one. For the simulator.
     pub fn witness_lease_end(&self) -> Option<machine::Instant> {
-        let end = || self.lossless.protocol().lease_until().unwrap_or_default();
-        self.needs_witness_lease().then(end)
+        self.needs_witness_lease().then(|| self.member.lease_end())
     }
 
     /// Precomputes the verdict for data commands: pauses them if they have to wait, and returns

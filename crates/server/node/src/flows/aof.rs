@@ -180,7 +180,9 @@ impl Node {
         let config = &self.config.aof;
         if let Some(path) = self.files.aof_mut().begin_base(config, &self.stream, db, now, out) {
             self.start_base(path, now, out);
-            self.reply_table.on_aof_rewrite();
+            if let Some(table) = self.member.reply_table_mut() {
+                table.on_aof_rewrite();
+            }
             if self.role.is_replicating() {
                 self.log_replicated_scripts();
             }

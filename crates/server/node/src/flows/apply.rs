@@ -135,7 +135,9 @@ impl Node {
                 let shard = spec.id == CommandId::Spublish;
                 let topic = if shard { Topic::Shard } else { Topic::Channel };
                 self.subscriptions.publish(topic, args[1], args[2], false);
-                self.reply_table.messages_mut().push(topic, args[1], args[2]);
+                if let Some(table) = self.member.reply_table_mut() {
+                    table.messages_mut().push(topic, args[1], args[2]);
+                }
             }
             id if changes_no_keys(id) => {}
             CommandId::Exec => {}
@@ -216,7 +218,7 @@ impl Node {
     /// Marks this replica as diverged and logs the command. Later offsets do not count for WAIT.
     fn cannot_apply(&mut self, args: &[&[u8]], out: &mut Out) {
         self.stream.diverge();
-        self.lossless.taint();
+        self.member.taint();
         self.report_failed_command(args, out);
     }
 

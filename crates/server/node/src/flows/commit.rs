@@ -181,7 +181,7 @@ impl Node {
 
     /// Sends REPLCONF GETACK to all replicas.
     pub(crate) fn request_acks(&mut self) {
-        if !self.pause.is_on() && self.role.is_primary() && !self.lossless.awaits_first_term() {
+        if !self.pause.is_on() && self.role.is_primary() && !self.member.awaits_first_term() {
             self.stream.append_raw(replication::GETACK);
         }
     }
@@ -196,11 +196,11 @@ impl Node {
         let backlog = self.stream.backlog().map_or(0, |backlog| backlog.footprint() as u64);
         let resident = self.metrics.memory_resident.saturating_sub(backlog);
         let free = self.metrics.capacity.usable().saturating_sub(resident.max(used));
-        let copies = self.lossless.protocol().record().map_or(0, |record| record.members.len());
+        let copies = self.member.copy_count();
         let awaits_replica = copies as u64 <= self.config.deployment.replicas;
         // After a failover, the replicas and a backup come online one by one. What each of them is
         // sent must not push the offsets of the others out of the backlog.
-        let sent_per_join = self.reply_table.size().1 + self.reply_table.messages().bytes();
+        let sent_per_join = self.member.reply_table_bytes();
         let wanted = used / 4 + (self.config.deployment.replicas + 2) * sent_per_join as u64;
         Extension { max_len: wanted.min(free / 2), awaits_replica }
     }
@@ -211,7 +211,7 @@ impl Node {
         let read = self.replica_links.has_readers()
             || self.files.aof().is_enabled()
             || self.slot_export.is_some();
-        let wanted = self.role.is_replicating() || read || self.lossless.is_enrolled();
+        let wanted = self.role.is_replicating() || read || self.member.is_enrolled();
         let ttl = self.config.repl.backlog_ttl;
         if self.stream.is_backlog_expired(wanted || self.files.is_loading(), ttl, now.mono) {
             self.stream.free_backlog(crate::replication_stream::new_id(&mut self.random));

@@ -9,10 +9,9 @@ use authority::access::Operation;
 use authority::discard::Proof;
 use authority::mode::Requirement;
 use authority::restart::StartupData;
-use cluster::message::{Lineage, Lossless, PacketFilter, Promotion, ToCluster, ToNode};
+use cluster::message::{ExternalElection, Lineage, PacketFilter, Promotion, ToCluster, ToNode};
 use cluster::topology::Lease;
 use cluster::{NodeId, Topology};
-use lossless::Motive;
 use machine::{AnyMessage, Now, Out, Span};
 use replication::{Link, Target};
 use session::Topic;
@@ -38,7 +37,7 @@ impl Node {
             ToNode::Topology(topology) => self.apply_topology(topology, now, out),
             ToNode::Lease(lease) => self.take_lease(lease, now),
             ToNode::Freeze { epoch, to_the_end } => self.begin_freeze(epoch, to_the_end, now, out),
-            ToNode::AskWitnesses { is_manual } => self.ask_witnesses(is_manual, now),
+            ToNode::RequestElection { is_manual } => self.ask_witnesses(is_manual, now),
             ToNode::Thaw => self.thaw(out),
             ToNode::PauseWrites => self.pause_for_failover(out),
             ToNode::ResumeWrites => {
@@ -64,11 +63,11 @@ impl Node {
             }
             ToNode::GivenUp(nodes) => {
                 clustering.set_given_up(nodes);
-                self.lossless.wake();
+                self.member.wake_shard();
             }
             ToNode::RefusedNode => {
                 clustering.on_refused_node(now.mono);
-                self.manager.wake();
+                self.member.wake_manager();
             }
             ToNode::Message(published) => {
                 let topic = if published.sharded { Topic::Shard } else { Topic::Channel };
@@ -99,20 +98,9 @@ impl Node {
         }
     }
 
-    fn ask_witnesses(&mut self, is_manual: bool, now: Now) {
-        // With a tenure, the control plane is about to learn that this node has been elected.
-        if self.role.is_replicating() && self.lossless.tenure().is_none() {
-            let motive = if is_manual { Motive::Requested } else { Motive::PrimaryFailed };
-            self.lossless.stand(motive, now.mono);
-            if !is_manual && self.is_unfit() {
-                self.lossless.yield_to_rivals();
-            }
-        }
-    }
-
     /// Whether this replica is the last choice for a failover.
-    fn is_unfit(&self) -> bool {
-        self.lossless.protocol().sickness().is_some() || self.is_short_of_memory()
+    pub(crate) fn is_unfit(&self) -> bool {
+        self.member.sickness().is_some() || self.is_short_of_memory()
     }
 
     fn replace_primary(&mut self, promotion: &Promotion, now: Now, out: &mut Out) {
@@ -124,11 +112,7 @@ impl Node {
 
     /// Becomes an empty primary. Like FLUSHALL, this also empties the replicas.
     pub(crate) fn leave_shard(&mut self, why: &str, proof: Proof, now: Now, out: &mut Out) {
-        if self.lossless.is_enrolled() {
-            self.lossless.forget();
-            self.end_lossless(now, out);
-        }
-        self.lossless.renew_copy();
+        self.give_up_copy(now, out);
         self.become_primary(why, now, out);
         self.end_all_markers(now, out);
         self.data.clear(&proof);
@@ -192,7 +176,7 @@ impl Node {
         }
         clustering.send_proxy_slots(&self.config, out);
         if self.requirement() == Requirement::Shard {
-            self.lossless.wake();
+            self.member.wake_shard();
         }
         if serves && !served {
             self.await_lease(now);
@@ -339,8 +323,8 @@ impl Node {
         }
         // A replica with data only from a file is no candidate, so others must not wait for it.
         let replica = self.role.is_replicating();
-        let lossless = self.lossless.standing();
-        let is_candidate = data_age_ms.is_some() && lossless != Lossless::OutOfSync;
+        let lossless = self.member.standing();
+        let is_candidate = data_age_ms.is_some() && lossless != ExternalElection::Ineligible;
         let offset = if replica && !is_candidate { 0 } else { self.stream.confirmed() };
         let aside = self.primary_link.diskless_load_state() == Some(false);
         let state = ToCluster::State {
@@ -348,15 +332,15 @@ impl Node {
             linked: self.primary_link.is_up(),
             data_age_ms,
             loading: replica && (!self.stream.can_partial_resync() || aside),
-            lossless,
-            is_last_choice: is_unfit && lossless == Lossless::InSync,
-            witnessed_until: self.lossless.protocol().lease_until().unwrap_or_default(),
+            external_election: lossless,
+            is_last_choice: is_unfit && lossless == ExternalElection::Eligible,
+            external_lease_end: self.member.lease_end(),
         };
         clustering.send_state(state, out);
         let mut report = self.recovery.report(self.config.is_persistent());
-        if lossless != Lossless::Off {
+        if lossless != ExternalElection::Off {
             // The data is complete exactly if the witnesses have elected this node.
-            report = report.filter(|_| self.lossless.tenure().is_some());
+            report = report.filter(|_| self.member.is_elected());
             if let Some(report) = &mut report {
                 report.start = StartupData::Clean;
             }
@@ -379,7 +363,7 @@ impl Node {
 
     /// Tells the control plane who may use the cluster bus, if that has changed.
     pub(crate) fn send_bus_access(&mut self, out: &mut Out) {
-        let awaits_adoption = !self.is_member() && !self.lossless.is_reading();
+        let awaits_adoption = !self.is_member() && !self.member.is_reading();
         if let Some(clustering) = &mut self.clustering {
             clustering.send_bus_access(&self.config, awaits_adoption, out);
         }
@@ -400,7 +384,7 @@ impl Node {
         let to = ReplicationContext {
             stream: &mut self.stream,
             replica_links: &mut self.replica_links,
-            replica: self.role.is_replicating() || self.lossless.awaits_first_term(),
+            replica: self.role.is_replicating() || self.member.awaits_first_term(),
             paused: self.pause.is_on(),
             node_timeout: Span::millis(self.config.cluster.node_timeout),
             in_sync_set,

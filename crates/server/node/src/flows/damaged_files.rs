@@ -32,13 +32,13 @@ impl Node {
     /// Renames a damaged file once that is safe, at the end of an event-loop iteration.
     #[cold]
     pub(crate) fn set_damaged_file_aside(&mut self, now: Now, out: &mut Out) {
-        if self.files.damage().is_none_or(SetAside::has_begun) || self.lossless.is_reading() {
+        if self.files.damage().is_none_or(SetAside::has_begun) || self.member.is_reading() {
             return;
         }
-        if !self.is_member() || self.is_superseded() || !self.lossless.has_other_copy() {
+        if !self.is_member() || self.is_superseded() || !self.member.has_other_copy() {
             out.log(Level::Warning, format_args!("This server knows no other copy of its data"));
             out.act(Action::Exit { status: 1 });
-        } else if self.lossless.is_served_by_other(now.mono)
+        } else if self.member.is_served_by_other(now.mono)
             && let Some(files) = self.files.damage_mut()
         {
             files.begin(now, out);

@@ -181,9 +181,9 @@ impl Node {
             self.commit(db, &[], &[]);
         }
         if evicted.keys > 0 && self.role.is_replicating() {
-            self.lossless.taint();
+            self.member.taint();
         } else if evicted.keys > 0 {
-            self.held.record_change();
+            self.member.record_change();
         }
         let room = match (evicted.bytes as u64 >= excess, evicted.exhausted) {
             (true, _) => EvictionResult::WithinLimit,
@@ -206,7 +206,10 @@ impl Node {
             config: &self.config,
             end: self.stream.end(),
             backlog_limit: self.stream.backlog().map_or(0, replication::Backlog::extended_limit),
-            exempt_bytes: self.held.exempt_bytes(self.stream.end(), self.turn_began),
+            exempt_bytes: self
+                .member
+                .held()
+                .map_or(0, |held| held.exempt_bytes(self.stream.end(), self.turn_began)),
         };
         (&mut self.limits, clients)
     }

@@ -87,7 +87,7 @@ impl Node {
             _ => return false,
         };
         let is_needed = self.rescue.is_demoted()
-            && !self.lossless.is_enrolled()
+            && !self.member.is_enrolled()
             && self.data.has_data()
             && self.stream.has_writes_after(offer.branch_offset);
         if is_needed {
@@ -132,7 +132,9 @@ impl Node {
         self.replica_links.drop_all(out);
         self.stream.mark_unsynced();
         self.stream.set_term(None);
-        self.reply_table.clear();
+        if let Some(table) = self.member.reply_table_mut() {
+            table.clear();
+        }
         if self.is_member() {
             // The snapshot has the primary's scripts.
             self.scripting.flush();
@@ -419,8 +421,8 @@ impl Node {
             self.primary_link.retry_now(now.mono);
         }
         let Some(gone) = self.replica_links.remove(conn, out) else { return };
-        self.lossless.replica_closed(conn);
-        if gone.last && self.clustering.is_none() && !self.held.is_on() {
+        self.member.replica_closed(conn);
+        if gone.last && self.clustering.is_none() && self.member.held().is_none() {
             out.hold_writes(false);
         }
         if gone.rdb_unused {

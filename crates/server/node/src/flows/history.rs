@@ -15,7 +15,7 @@ impl Node {
     }
 
     /// Brings the history's file up to date.
-    pub(super) fn save_history(&mut self, now: Now, out: &mut Out) {
+    pub(crate) fn save_history(&mut self, now: Now, out: &mut Out) {
         self.event_log.set_path(event_log::file_name(self.config.main_port()));
         self.event_log.save(now.mono, out);
     }
@@ -48,7 +48,7 @@ impl Node {
         };
         let entry = self.promotion(promotion.cause, now).with_last_contact(contact, now);
         // In lossless mode the witnesses replace the votes.
-        let votes = self.lossless.tenure().is_none().then_some((promotion.votes, promotion.quorum));
+        let votes = (!self.member.is_elected()).then_some((promotion.votes, promotion.quorum));
         let (votes, quorum) = votes.unzip();
         let entry = entry.with("epoch", promotion.epoch).with_some("votes", votes);
         self.event_log.record(entry.with_some("quorum", quorum));
@@ -56,8 +56,7 @@ impl Node {
 
     fn promotion(&self, cause: FailoverCause, now: Now) -> Entry {
         let entry = Entry::new("promoted", now).with_some("old-primary", self.primary_address());
-        let is_in_sync =
-            self.lossless.tenure().is_some() && cause != FailoverCause::LosslessTakeover;
+        let is_in_sync = self.member.is_elected() && cause != FailoverCause::LosslessTakeover;
         let entry = entry.with_some("in-sync", is_in_sync.then_some("yes"));
         with_position(entry.with("cause", cause.name()), self.stream.position())
             .with_some("slots", self.shard_label())

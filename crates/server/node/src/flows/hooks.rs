@@ -26,18 +26,17 @@ impl Node {
         let Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
-            acl, certificates, lossless, held, witness, slot_import, slot_pause, replays,
-            changes, verification, proxy_route, isolation, libraries,
+            acl, certificates, slot_import, slot_pause, replays, isolation, proxy_start, member,
             // Handled above, and by `replica_closed`.
-            sessions: _, data: _, replica_links: _, reply_table: _, retirements: _,
+            sessions: _, data: _, replica_links: _,
             // These store no client's connection.
             config: _, run_id: _, random: _, started: _, metrics: _, turn_began: _, next_cron: _,
             specs: _, active_gates: _, average_reply_len: _, statistics: _,
             current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
             failover: _, recovery: _, rescue: _, command_logs: _,
             slot_stats: _, event_log: _, slot_jobs: _, slot_markers: _, slot_export: _,
-            slot_claims: _, role: _, manager: _, member: _, shared: _, provisional: _, reliance: _,
-            trust_code: _, set_aside_files: _, user_handover: _, proxy_start,
+            slot_claims: _, role: _, shared: _, provisional: _, set_aside_files: _,
+            own_hash_seed: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -62,10 +61,6 @@ impl Node {
         listings.forget(conn);
         monitors.forget(conn);
         replays.forget(conn);
-        changes.forget(conn);
-        libraries.forget(conn);
-        verification.forget(conn);
-        proxy_route.forget(conn);
         files.forget(conn);
         shutdown.forget(conn);
         rewriting.forget(conn);
@@ -76,9 +71,7 @@ impl Node {
         }
         oom.forget(conn);
         proxy_start.forget(conn);
-        lossless.forget_client(conn);
-        held.forget(conn);
-        witness.closed(conn, why);
+        member.client_closed(conn, why);
         snapshot.forget_slowed(conn);
         if let Some(clustering) = clustering {
             clustering.forget(conn);
@@ -91,25 +84,21 @@ impl Node {
         #[rustfmt::skip]
         let Node {
             config, primary_link, waits, snapshot, files, recovery, pause, scripting, migrations,
-            blocking, failover, shutdown, switches, next_cron, lossless, manager, member: _,
-            proxy_route, changes, verification,
+            blocking, failover, shutdown, switches, next_cron, member,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
-            statistics: _, certificates: _, event_log: _, held: _, slot_export: _, slot_import: _,
-            slot_claims: _, slot_pause: _, reply_table: _, retirements: _, isolation: _,
-            // Their timeouts are checked whenever the manager polls.
-            libraries: _, user_handover: _,
+            statistics: _, certificates: _, event_log: _, slot_export: _, slot_import: _,
+            slot_claims: _, slot_pause: _, isolation: _,
             // These have no timeout.
             run_id: _, random: _, started: _, metrics: _, turn_began: _, specs: _,
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,
             listings: _, monitors: _, subscriptions: _, tracking: _, current_client: _,
             rewriting: _, oom: _, file_ids: _, rescue: _, slot_stats: _,
-            acl: _, witness: _, slot_jobs: _, slot_markers: _, role: _, replays: _,
-            shared: _, provisional: _, reliance: _, trust_code: _, set_aside_files: _,
-            proxy_start: _,
+            acl: _, slot_jobs: _, slot_markers: _, role: _, replays: _,
+            shared: _, provisional: _, set_aside_files: _, proxy_start: _, own_hash_seed: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
-        let deadlines = [
+        earliest(&[
             primary_link.deadline(config).filter(|_| !self.holds_link()),
             primary_link.snapshot_deadline(&config.rdb),
             waits.deadline(),
@@ -122,21 +111,18 @@ impl Node {
             blocking.deadline(),
             failover.deadline(),
             shutdown.deadline(),
-            lossless.deadline(),
             recovery.role_check().deadline().filter(|_| scripting.paused().is_none()),
-            lossless
-                .mode()
-                .is_declared()
-                .then(|| manager.deadline())
-                .filter(|_| scripting.paused().is_none()),
-            proxy_route.deadline().filter(|_| scripting.paused().is_none()),
-            changes.deadline().filter(|_| scripting.paused().is_none()),
-            verification.deadline().filter(|_| scripting.paused().is_none()),
+            member.deadline(scripting.paused().is_some()),
             runs_cron.then_some(*next_cron),
-        ];
-        // Each event-loop iteration runs this, and `flatten().min()` takes far more instructions.
-        let never = Instant(u64::MAX);
-        let earliest = deadlines.iter().fold(never, |min, due| min.min(due.unwrap_or(never)));
-        (earliest != never).then_some(earliest)
+        ])
     }
+}
+
+/// The earliest of these times.
+#[inline]
+pub(crate) fn earliest(deadlines: &[Option<Instant>]) -> Option<Instant> {
+    // Each event-loop iteration runs this, and `flatten().min()` takes far more instructions.
+    let never = Instant(u64::MAX);
+    let earliest = deadlines.iter().fold(never, |min, due| min.min(due.unwrap_or(never)));
+    (earliest != never).then_some(earliest)
 }

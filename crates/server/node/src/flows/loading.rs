@@ -51,7 +51,9 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        self.reply_table.clear();
+        if let Some(table) = self.member.reply_table_mut() {
+            table.clear();
+        }
         // Only a primary expires keys. In cluster mode the role is not known yet.
         let follows = !self.config.replicaof.is_empty() || self.clustering.is_some();
         let follows = follows || self.config.clients.standby;
@@ -118,7 +120,9 @@ impl Node {
                 self.propagate_expired(&mut loading, now, out);
                 self.files.note_loaded(counts);
                 self.cache_loaded_scripts();
-                self.reply_table.on_loaded(loading.gap().is_some(), now.mono);
+                if let Some(table) = self.member.reply_table_mut() {
+                    table.on_loaded(loading.gap().is_some(), now.mono);
+                }
                 if loading.source() == LoadSource::FullSync {
                     return self.sync_loaded(now, out);
                 }
@@ -184,8 +188,8 @@ impl Node {
     }
 
     /// Finishes startup. The link to the primary has been waiting for the data and its offset.
-    pub(super) fn finish_startup(&mut self, now: Now, out: &mut Out) {
-        if self.lossless.delays_startup() {
+    pub(crate) fn finish_startup(&mut self, now: Now, out: &mut Out) {
+        if self.awaits_state_file() {
             return;
         }
         self.begin_recovery(now, out);

@@ -10,9 +10,18 @@ use wire::request::Batch;
 
 /// The link.
 impl Node {
+    /// The link is up, after a full or a partial resync.
+    pub(super) fn on_synced(&mut self, out: &mut Out) {
+        self.adopt_group(out);
+        self.stream.forget_own_writes();
+        self.rescue.set_demoted(false);
+        self.reconcile();
+        self.take_handshake_record(out);
+    }
+
     fn link_options(&self) -> LinkOptions {
         let (asks, returned) = (self.failover.requests_promotion(), self.role.is_copying());
-        let copy = self.needs_election().then(|| self.lossless.handshake_report());
+        let copy = self.member.handshake_report().filter(|_| self.needs_election());
         let options = link_options(&self.config, asks, returned, self.claim(), copy);
         let primary_id = self.primary_link.unverified_id();
         // The source address of the link may not be one that this node listens on.
@@ -42,10 +51,9 @@ impl Node {
     pub(crate) fn holds_link(&self) -> bool {
         self.files.is_starting()
             || self.rescue.is_pending()
-            || self.lossless.is_reading()
+            || self.member.is_reading()
             || self.is_superseded()
-            || self.lossless.is_enrolled()
-                && (self.shutdown.is_final() || self.recovery.is_closing())
+            || self.member.is_enrolled() && (self.shutdown.is_final() || self.recovery.is_closing())
     }
 
     /// Returns the applied and fsynced offsets, for REPLCONF ACK.
@@ -54,7 +62,7 @@ impl Node {
         AckOffsets {
             applied,
             fsynced: self.files.aof().fsynced_offset().map(|synced| synced.min(applied)),
-            copy: self.lossless.is_enrolled().then(|| self.lossless.copy_report()),
+            copy: self.member.copy_report(),
             max_memory: self.reported_memory_limit(),
         }
     }

@@ -1,7 +1,6 @@
 //! Applies configuration changes, either at once or after the I/O that they need has succeeded.
 
 use crate::listeners::{ListenOutcome, RebindResult};
-use crate::lossless_mode::Goal;
 use crate::memory::ScoreResult;
 use crate::node::Node;
 use crate::statistics::LogType;
@@ -18,7 +17,7 @@ impl Node {
         let mut config = self.config.clone();
         if self.clustering.is_none() {
             // A Sentinel sends CONFIG REWRITE before the witnesses have elected its replica.
-            let is_promoted = self.lossless.goals().any(|goal| matches!(goal, Goal::Promotion(_)));
+            let is_promoted = self.member.awaits_promotion();
             let target = self.primary_link.target().filter(|_| !is_promoted && !self.is_member());
             config.replicaof =
                 target.map_or_else(String::new, |to| format!("{} {}", to.host, to.port));
@@ -63,8 +62,7 @@ impl Node {
             title: retitled.then(|| config::title(&self.config)),
         });
         self.stream.set_limit(self.config.repl_backlog_size);
-        self.lossless.configure(&self.config);
-        self.configure_deployment(true, out);
+        self.reconfigure_member(out);
         self.send_settings(out);
         if let Some(clustering) = &mut self.clustering {
             clustering.send_proxy_slots(&self.config, out);

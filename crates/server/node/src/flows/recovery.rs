@@ -37,7 +37,7 @@ impl Node {
             self.recovery.classify(
                 &self.stream,
                 !self.data.keyspace.is_empty(),
-                self.lossless.is_enrolled(),
+                self.member.is_enrolled(),
                 now.mono,
                 out,
             );
@@ -145,7 +145,7 @@ impl Node {
         if self.config.is_declared() {
             let status = FileStatus {
                 is_aof_on: self.files.aof().is_on(),
-                is_up_to_date: !self.lossless.is_enrolled() || self.lossless.is_in_sync(),
+                is_up_to_date: !self.member.is_enrolled() || self.member.is_in_sync(),
             };
             self.recovery.note_files(status, &self.config);
         }

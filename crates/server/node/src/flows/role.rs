@@ -40,22 +40,20 @@ impl Node {
     }
 
     /// Whether this node is a primary, and not just a replica that has yet to be assigned one.
-    pub(super) fn has_served_as_primary(&self) -> bool {
+    pub(crate) fn has_served_as_primary(&self) -> bool {
         !self.role.is_replica() && !self.recovery.starts_as_replica()
     }
 
     fn demote(&mut self, target: &Target, node_id: Option<&str>) {
         // With the lease, or during FAILOVER, no successor has been elected without its writes.
         let is_deposed = self.has_served_as_primary()
-            && self.lossless.is_enrolled()
-            && !self.lossless.is_serving()
+            && self.member.is_enrolled()
+            && !self.member.is_serving()
             && !self.failover.is_on();
         if self.has_served_as_primary() {
             self.rescue.set_demoted(true);
         }
-        if node_id.is_none_or(|id| id != self.lossless.upstream().name()) {
-            self.follow_in_lossless(target, node_id);
-        }
+        self.follow_in_lossless(target, node_id);
         self.role.change(if is_deposed { RoleChange::Depose } else { RoleChange::Demote });
     }
 
@@ -81,7 +79,7 @@ impl Node {
     }
 
     /// Lets a deposed primary serve reads again, because it has resynced or left lossless mode.
-    pub(super) fn reconcile(&mut self) {
+    pub(crate) fn reconcile(&mut self) {
         self.role.change(RoleChange::Reconcile);
     }
 
@@ -90,7 +88,9 @@ impl Node {
         // A transaction's earlier writes belong to the replication ID that ends here.
         self.stream.end_transaction();
         self.end_write_group();
-        self.reply_table.close_all(now.mono);
+        if let Some(table) = self.member.reply_table_mut() {
+            table.close_all(now.mono);
+        }
         self.primary_link.end(now.mono, out);
         self.waits.end_all(&mut self.statistics, out);
         if self.pause.pauses_replication() {
@@ -111,7 +111,7 @@ impl Node {
 
     /// Makes blocked clients wait for the end of the pause, like new requests. The pausing
     /// client can then redirect them before they get an error.
-    pub(super) fn postpone_waiters(&mut self) {
+    pub(crate) fn postpone_waiters(&mut self) {
         for held in self.blocking.take_all() {
             let Some(session) = self.sessions.get_mut(held.conn) else { continue };
             let (_, args, _) = held.requests.get(0);
@@ -188,12 +188,10 @@ impl Node {
             return Err("ERR FAILOVER is not valid when server is a replica.");
         }
         if self.needs_witness_lease() {
-            let address = self
-                .lossless
-                .find_replica(|replica| request.allows(replica.host(), replica.port()));
-            let address =
-                address.ok_or("ERR FAILOVER target replica is not in the in-sync set.")?;
-            request.set_target(address.host(), address.port());
+            let replica = self.member.find_replica(|host, port| request.allows(host, port));
+            let (host, port) =
+                replica.ok_or("ERR FAILOVER target replica is not in the in-sync set.")?;
+            request.set_target(host, port);
         }
         self.failover.begin(&request, &self.replica_links, &self.sessions, now.mono, out)?;
         self.pause.hold(hold::FAILOVER, true);
@@ -203,7 +201,8 @@ impl Node {
     /// Advances a manual failover at the end of an event-loop iteration.
     pub(crate) fn check_failover(&mut self, now: Now, out: &mut Out) {
         // No replica counts as caught up while replies are held, which a demotion would drop.
-        let end = if self.held.is_waiting() { u64::MAX } else { self.stream.end() };
+        let holds_replies = self.member.held().is_some_and(|held| held.is_waiting());
+        let end = if holds_replies { u64::MAX } else { self.stream.end() };
         let memory = self.memory_use();
         let step =
             self.failover.check(end, memory, &self.replica_links, &self.sessions, now.mono, out);

@@ -7,8 +7,10 @@ use crate::recovery::{GroupId, parse_group_id};
 use crate::request::RequestContext;
 use machine::{ConnId, Level, Now, Out, Span};
 use replication::{Link, ReplicaState};
-use session::Session;
+use session::{Session, Topic};
+use std::net::IpAddr;
 use wire::reply::Reply;
+use wire::sentinel::HELLO_CHANNEL;
 
 /// How long a primary that has no group ID waits for a Sentinel or replica to present one.
 const ID_WAIT: Span = Span::secs(3);
@@ -171,8 +173,7 @@ impl Node {
     /// The data of a server that starts as a primary is loaded.
     pub(super) fn begin_role_check(&mut self, now: Now, out: &mut Out) {
         // A copy of the directory is meant to be a server of its own, and witnesses know better.
-        let is_exempt =
-            self.recovery.is_copied() || self.lossless.is_enrolled() || self.is_member();
+        let is_exempt = self.recovery.is_copied() || self.member.is_enrolled() || self.is_member();
         if let Some(watch) = self.recovery.group_mut().watch().filter(|_| !is_exempt).cloned() {
             let was_replica = self.recovery.last_primary().is_some();
             self.recovery.role_check_mut().begin(
@@ -207,7 +208,7 @@ impl Node {
         }
         let Some(finding) = self.recovery.role_check_mut().finish(now.mono, out) else { return };
         self.pause.hold(hold::ROLE, false);
-        let is_primary = !self.role.is_replica() && self.lossless.tenure().is_none();
+        let is_primary = !self.role.is_replica() && !self.member.is_elected();
         // The Sentinels may have the run ID of a process that could not save its restart record.
         let successor = finding.successor.filter(|address| !self.is_own_address(address));
         if let Some(primary) = successor.filter(|_| is_primary && !self.recovery.is_closing()) {
@@ -227,5 +228,34 @@ impl Node {
         finding.reached.iter().for_each(|sentinel| self.isolation.on_reached(sentinel));
         self.check_isolation(now, out);
         self.update_gates();
+    }
+}
+
+/// Connections.
+impl Node {
+    pub(crate) fn is_monitored_by_sentinels(&self) -> bool {
+        self.subscriptions.subscriber_count(Topic::Channel, HELLO_CHANNEL.as_bytes()) > 0
+    }
+
+    /// The Sentinels' connections to the hello channel.
+    pub(crate) fn sentinels(&self) -> impl Iterator<Item = &Session> {
+        let subscribers = self.subscriptions.subscribers(HELLO_CHANNEL.as_bytes());
+        let sessions = subscribers.filter_map(|id| self.sessions.by_id(id));
+        sessions.filter(|session| session.label.name.starts_with("sentinel-"))
+    }
+
+    /// The source address of an outgoing connection, unless the node does not listen on it.
+    pub(crate) fn reachable_ip(&self, source: IpAddr) -> String {
+        let bound = self.config.bind.split_whitespace().map(|word| word.trim_start_matches('-'));
+        let covers_source = |word: &str| {
+            word.ends_with('*')
+                || word.parse().is_ok_and(|ip: IpAddr| ip == source || ip.is_unspecified())
+        };
+        let is_remote = |word: &&str| !word.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let preferred = bound.clone().find(is_remote).or(bound.clone().next());
+        match preferred {
+            Some(host) if !bound.clone().any(covers_source) => host.into(),
+            _ => source.to_string(),
+        }
     }
 }

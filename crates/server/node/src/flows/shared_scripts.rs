@@ -44,7 +44,7 @@ impl Node {
     #[cold]
     fn write_script_note(&mut self, note: &ScriptNote, session: &mut Session) {
         self.stream.append_raw(&ping(note));
-        session.written.lossless = session.written.lossless.max(self.held.record_change());
+        session.written.lossless = session.written.lossless.max(self.member.record_change());
         let sender = self.slot_export.as_mut().and_then(|export| export.sender_mut());
         if let (Some(sender), ScriptNote::Add { .. }) = (sender, note) {
             sender.forward_note(&note.to_text());

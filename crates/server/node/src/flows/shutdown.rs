@@ -1,8 +1,6 @@
 //! Graceful shutdown on SHUTDOWN or a signal: waits for replicas, saves and exits.
 
-mod departure;
 mod failover;
-mod pop_hold;
 
 use crate::blocked::hold;
 use crate::clustering::ClusterState;
@@ -227,7 +225,7 @@ impl Node {
 
     /// Ends the process, after a save if `exit` says so or save points are set.
     fn save_and_exit(&mut self, exit: ShutdownOptions, now: Now, out: &mut Out) -> ExitTiming {
-        if self.lossless.is_enrolled() && self.role.is_replicating() {
+        if self.member.is_enrolled() && self.role.is_replicating() {
             // Its copy ID stays valid only if the files have everything that it has acknowledged.
             self.drop_link(now, out);
         }
@@ -252,7 +250,7 @@ impl Node {
     pub(super) fn record_shutdown(&mut self, saved: bool, now: Now, out: &mut Out) -> ExitTiming {
         self.end_write_group();
         // A first record lists this copy before the election ends.
-        if self.lossless.is_engaged() {
+        if self.member.is_engaged() {
             self.recovery.keep_record();
         }
         if !self.recovery.needs_closing() {
@@ -264,10 +262,10 @@ impl Node {
         // A dump that appeared after the record would look like the operator's.
         self.abandon_snapshot(out);
         // An asynchronous replica keeps applying writes, and a paused script has more to come.
-        let last = (self.role.is_primary() || self.lossless.is_enrolled())
+        let last = (self.role.is_primary() || self.member.is_enrolled())
             && !self.files.is_loading()
             && !self.recovery.is_undecided()
-            && (!self.recovery.is_suspended() || self.lossless.is_in_sync())
+            && (!self.recovery.is_suspended() || self.member.is_in_sync())
             && self.scripting.paused().is_none();
         let aof_sync = last.then(|| self.files.aof_mut().sync_all(&self.stream, out)).flatten();
         let complete = [(last && saved).then_some(DataFile::Rdb), aof_sync.map(|_| DataFile::Aof)];
@@ -277,18 +275,18 @@ impl Node {
             aof_sync,
         );
         // The disk may have room again, and there will be no later attempt.
-        self.lossless.end_save_pause();
-        self.lossless.shut_down(self.aof_ids(), now.mono, out);
+        self.end_state_file_pause();
+        self.save_copy_for_shutdown(now, out);
         self.update_record(now, out);
         self.announce_shutdown(out);
         ExitTiming::Later
     }
 
     /// Ends the process once the restart record and the state of lossless mode are written.
-    pub(super) fn exit_if_recorded(&mut self, now: Now, out: &mut Out) {
+    pub(crate) fn exit_if_recorded(&mut self, now: Now, out: &mut Out) {
         if self.recovery.is_closed() {
-            self.lossless.shut_down(self.aof_ids(), now.mono, out);
-            if !self.lossless.is_writing() {
+            let is_writing = self.save_copy_for_shutdown(now, out);
+            if !is_writing {
                 self.exit(out);
             }
         }
@@ -314,8 +312,7 @@ impl Node {
     /// the primary of a lossless shard has every write of this replica.
     pub(super) fn last_save_failed(&mut self, out: &mut Out) {
         let Some(exit) = self.shutdown.take_saving() else { return };
-        let is_redundant =
-            self.role.is_replica() && self.lossless.protocol().is_served(self.turn_began);
+        let is_redundant = self.role.is_replica() && self.member.is_shard_served(self.turn_began);
         if exit.force || is_redundant && exit.save.is_none() {
             self.exit(out);
         } else {

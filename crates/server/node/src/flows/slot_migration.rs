@@ -195,7 +195,7 @@ impl Node {
         if let Some(report) = self.slot_markers.report(export) {
             clustering.send_to_control_plane(report, out);
             if self.requirement() == Requirement::Shard {
-                self.lossless.wake();
+                self.member.wake_shard();
             }
         }
     }

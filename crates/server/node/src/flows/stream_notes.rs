@@ -12,20 +12,22 @@ impl Node {
         self.apply_stored_note(note, now, out);
         match note {
             StreamNote::Lossless(text) => self.apply_record_note(text, now, out),
-            StreamNote::ReplacePrimary(request) => {
-                self.lossless.apply_replacement_request(request, now.mono);
-            }
+            StreamNote::ReplacePrimary(request) => self.apply_replacement_request(request, now),
             StreamNote::Takeover(id) if let Some(clustering) = &self.clustering => {
                 clustering.apply_takeover_request(id, out);
             }
-            StreamNote::Messages(text) => self.reply_table.messages_mut().apply_note(text),
+            StreamNote::Messages(text) if let Some(table) = self.member.reply_table_mut() => {
+                table.messages_mut().apply_note(text);
+            }
             _ => {}
         }
     }
 
     /// Applies what a note says about the data, which also holds when the AOF replays it.
     pub(super) fn apply_stored_note(&mut self, note: StreamNote<'_>, now: Now, out: &mut Out) {
-        self.reply_table.apply_note(note, now.mono);
+        if let Some(table) = self.member.reply_table_mut() {
+            table.apply_note(note, now.mono);
+        }
         match note {
             StreamNote::Lossless(text) => self.stream.set_term(DataTerm::parse(text)),
             StreamNote::Renamed(text) => self.stream.note_rename(text),

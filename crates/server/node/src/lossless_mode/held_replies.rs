@@ -87,9 +87,6 @@ impl HeldReplies {
     /// Records a change of unknown keys that needs no replica, such as an eviction. Returns its
     /// batch.
     pub(crate) fn record_change(&mut self) -> u64 {
-        if !self.is_on {
-            return self.batches.ended();
-        }
         let batch = self.batches.open();
         self.recent.note(None, batch);
         batch
@@ -103,7 +100,7 @@ impl HeldReplies {
         // A successor without that note might take its older history for a complete one.
         let follows_note = self.history_note > self.batches.ended() && !self.is_stuck;
         let waits = is_kept || follows_write || follows_note;
-        if !self.is_on || !(waits || session.transaction.running.is_some()) {
+        if !waits && session.transaction.running.is_none() {
             return None;
         }
         session.written.lossless = self.batches.open();
@@ -211,7 +208,7 @@ impl HeldReplies {
     /// The bytes before replication offset `end` that do not count towards a replica's output
     /// limit. The backpressure bounds them, and their clients wait until the replicas have them.
     pub(crate) fn exempt_bytes(&self, end: u64, now: Instant) -> u64 {
-        if self.is_on { self.recent_burst(now) + end.saturating_sub(self.end) } else { 0 }
+        self.recent_burst(now) + end.saturating_sub(self.end)
     }
 
     fn recent_burst(&self, now: Instant) -> u64 {

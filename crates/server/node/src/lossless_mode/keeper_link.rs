@@ -7,17 +7,17 @@ use machine::{Address, Out};
 
 #[derive(Default)]
 pub(super) struct KeeperLink {
-    address: Option<Address>,
     sent: Option<Renewal>,
 }
 
 impl LosslessMode {
-    pub(crate) fn set_keeper(&mut self, address: Address) {
-        self.keeper.address = Some(address);
-    }
-
     /// Reports a renewal of the lease, or its end. Returns whether there was one.
-    pub(crate) fn instruct_keeper(&mut self, config: &Config, out: &mut Out) -> bool {
+    pub(crate) fn instruct_keeper(
+        &mut self,
+        keeper: Option<Address>,
+        config: &Config,
+        out: &mut Out,
+    ) -> bool {
         let renewal = self.protocol.renewal();
         if renewal == self.keeper.sent {
             return false;
@@ -28,7 +28,7 @@ impl LosslessMode {
             timeout: config::cluster::control(config).busy_timeout(),
             options: config.witness_link_options(),
         });
-        if let Some(address) = self.keeper.address {
+        if let Some(address) = keeper {
             out.send_message(address, Box::new(instruction));
         }
         true

@@ -24,7 +24,7 @@ impl Node {
     ) {
         // The route has changed while the proxy was passing it on.
         let is_proxied = self.config.is_replica_set() && self.is_proxy_client(peer);
-        if is_proxied && !self.proxy_route.is_local() {
+        if is_proxied && !self.member.serves_proxy_port() {
             return out.close(conn);
         }
         let is_full = self.admitted_sessions() >= self.config.admission.capacity();

@@ -32,11 +32,8 @@ impl Node {
             if self.migrations.owns(conn) {
                 return self.migrations.received(conn, bytes, &self.data.keyspace, now, out);
             }
-            if self.lossless.owns(conn) {
-                return self.on_witness_event(Event::Received { conn, bytes }, now, out);
-            }
-            if self.manager.owns(conn) {
-                return self.manager.handle(&Event::Received { conn, bytes }, now.mono, out);
+            if self.member.owns(&Event::Received { conn, bytes }) {
+                return self.on_member_event(Event::Received { conn, bytes }, now, out);
             }
             if self.recovery.role_check().owns(&Event::Received { conn, bytes }) {
                 return self.recovery.role_check_mut().handle(
@@ -120,9 +117,11 @@ impl Node {
         self.flush_reply_log(&mut session);
         self.statistics.traffic.writes += u64::from(buffer.len() > before);
         let gates = session.written.barriers(self.files.aof().released_batch(), out.opened());
-        if session.written.lossless > out.opened().committed {
+        if session.written.lossless > out.opened().committed
+            && let Some(held) = self.member.held_mut()
+        {
             let shared: usize = self.data.splices.iter().map(|splice| splice.range.len()).sum();
-            self.held.add_replies(buffer.len() - before + shared, &mut session, out);
+            held.add_replies(buffer.len() - before + shared, &mut session, out);
         }
         if gates != [None; 3] && buffer.len() > before {
             for gate in gates.into_iter().flatten() {

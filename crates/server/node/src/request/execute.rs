@@ -142,9 +142,9 @@ impl Node {
                 let key = spec.one_key.then_some(call.request.hash);
                 session.written.batch = self.files.aof_mut().record_write(key);
             }
-            if self.held.is_on() {
+            if let Some(held) = self.member.held_mut() {
                 session.written.lossless =
-                    self.held.record_write(spec.one_key.then_some(call.request.hash));
+                    held.record_write(spec.one_key.then_some(call.request.hash));
             }
             if self.role.is_replicating() {
                 self.wrote_locally(spec, session.db, taken, call.request.args);
@@ -170,7 +170,9 @@ impl Node {
             if self.files.aof().reads_may_wait() && self.specs[spec.id as usize].handler.is_some() {
                 self.guard_read(spec, session, call, start, cx);
             }
-            if self.held.is_on() && self.specs[spec.id as usize].demands & gate::DATA != 0 {
+            if self.member.held().is_some()
+                && self.specs[spec.id as usize].demands & gate::DATA != 0
+            {
                 self.guard_lossless_read(spec, session, call, start, cx);
             }
         }
@@ -194,7 +196,7 @@ impl Node {
         taken: EffectsSummary,
         args: &[&[u8]],
     ) {
-        self.lossless.taint();
+        self.member.taint();
         self.data.local_keys.remember(spec, db, args, &self.data.keyspace);
         if !self.stream.is_muted() {
             self.log_local_write(db, taken, args);
@@ -302,7 +304,7 @@ impl Node {
 
     /// Runs the admission checks in `demands`, and returns the first error.
     #[cold]
-    pub(super) fn check_gates(
+    pub(crate) fn check_gates(
         &self,
         spec: &Command,
         session: &Session,
@@ -326,7 +328,7 @@ impl Node {
 
     /// Sends the error for a rejected request, and aborts its transaction.
     #[cold]
-    pub(super) fn refuse(
+    pub(crate) fn refuse(
         &mut self,
         session: &mut Session,
         call: &Call<'_>,
@@ -646,7 +648,7 @@ impl Node {
             // Deliver earlier messages first, before this command can change the protocol or
             // subscriptions. They may be notifications of uncommitted writes.
             if session.push.subscribed.is_some() {
-                self.held.await_all_writes(session);
+                self.member.await_all_writes(session);
             }
             self.send_messages(Some((session, cx.buffer)), cx.out);
         }

@@ -74,8 +74,8 @@ impl Node {
             return true;
         }
         // The handover or a stopping proxy may disconnect this worker, which might lose the job.
-        let is_leaving = self.proxy_route.is_handing_over() && session.resumable.is_none();
-        let is_late_pop = (is_leaving || self.proxy_route.holds_pops())
+        let is_leaving = self.member.is_handing_over() && session.resumable.is_none();
+        let is_late_pop = (is_leaving || self.member.holds_pops())
             && connector::is_blocking_pop(spec)
             && session.transaction.queue.is_none();
         if is_late_pop {
@@ -148,7 +148,7 @@ impl Node {
                 && self.scripting.needs_note(spec.id, args)
     }
 
-    pub(super) fn keep(
+    pub(crate) fn keep(
         &self,
         spec: &'static Command,
         session: &mut Session,

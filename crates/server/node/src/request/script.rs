@@ -200,9 +200,9 @@ impl Node {
         if wrote && self.files.aof().is_on() {
             session.written.batch = self.files.aof_mut().record_write(None);
         }
-        if self.held.is_on() {
+        if let Some(held) = self.member.held_mut() {
             session.written.lossless =
-                if wrote { self.held.record_write(None) } else { self.held.record_change() };
+                if wrote { held.record_write(None) } else { held.record_change() };
         }
     }
 

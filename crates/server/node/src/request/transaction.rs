@@ -86,8 +86,10 @@ impl Node {
 
     fn exec(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
         let changed = self.has_changed(session, cx.now);
-        if self.held.is_on() && !session.transaction.watched.is_empty() {
-            self.held.record_read(0, session);
+        if let Some(held) = self.member.held_mut()
+            && !session.transaction.watched.is_empty()
+        {
+            held.record_read(0, session);
         }
         let Some(queue) = self.end_transaction(session) else {
             return Reply::new(cx.buffer, session.protocol).error("ERR EXEC without MULTI");
@@ -98,7 +100,7 @@ impl Node {
         }
         if changed {
             // The reply reveals a write to a watched key.
-            self.held.await_all_writes(session);
+            self.member.await_all_writes(session);
             return reply.null_array();
         }
         let count = queue.requests.len();

@@ -29,4 +29,5 @@ mod restart_policy;
 mod restarts;
 mod scripts;
 mod streams;
+mod two_kinds;
 mod waitaof;

@@ -27,7 +27,7 @@ pub(crate) struct NodeView {
     pub(crate) topology: Option<Arc<Topology>>,
     pub(crate) lease: Lease,
     /// The end of its lease from the witnesses, if it needs one.
-    witnessed_until: Option<Instant>,
+    external_lease_end: Option<Instant>,
     /// The epoch of its claim when it last had one, in this life or an earlier one.
     epoch: u64,
     /// For a standalone server: its index and the number of servers that clients shard over.
@@ -47,7 +47,7 @@ impl NodeView {
     pub(crate) fn writes(&self, slot: u16, at: u64) -> bool {
         let allowed = self.topology.as_ref().is_some_and(|topology| topology.ok)
             && self.lease.allows(Instant(at))
-            && self.witnessed_until.is_none_or(|until| Instant(at) < until);
+            && self.external_lease_end.is_none_or(|until| Instant(at) < until);
         self.owns(slot) && !self.closed.contains(&slot) && (allowed || self.share.is_some())
     }
 
@@ -274,8 +274,8 @@ impl ObservedNode {
     fn observe(&self, now: Now) {
         let mut view = self.view.borrow_mut();
         let until = self.node.witness_lease_end();
-        let was_lapsed = view.witnessed_until.is_some_and(|end| end <= now.mono);
-        let is_back = std::mem::replace(&mut view.witnessed_until, until) != until && was_lapsed;
+        let was_lapsed = view.external_lease_end.is_some_and(|end| end <= now.mono);
+        let is_back = std::mem::replace(&mut view.external_lease_end, until) != until && was_lapsed;
         self.changes.set(self.changes.get() + u64::from(is_back));
         if view.has_slot_jobs || self.node.has_slot_jobs() {
             let closed = (0..TAGS).map(slot_of).filter(|slot| self.node.is_slot_closed(*slot));

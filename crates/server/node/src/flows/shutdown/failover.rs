@@ -20,10 +20,10 @@ const REDIRECT_TIME: Span = Span::millis(250);
 
 impl Node {
     /// Whether this is a primary whose clients would find a successor.
-    pub(super) fn may_be_replaced(&self) -> bool {
+    pub(crate) fn may_be_replaced(&self) -> bool {
         match &self.clustering {
             Some(clustering) => clustering.owns_slots(),
-            None if self.is_member() => self.lossless.tenure().is_some(),
+            None if self.is_member() => self.member.is_elected(),
             None => self.role.is_primary() && self.sentinels().next().is_some(),
         }
     }
@@ -76,9 +76,9 @@ impl Node {
     /// Whether a replica is about to replace this primary, whose disk is down. A manual failover
     /// would wait for that disk.
     fn has_requested_replacement(&self) -> bool {
-        self.lossless.protocol().sickness().is_some_and(Sickness::is_disk_down)
+        self.member.sickness().is_some_and(Sickness::is_disk_down)
             && self.has_witness_failover()
-            && self.lossless.is_enrolled()
+            && self.member.is_enrolled()
     }
 
     /// The start of a Sentinel's ID. One on this host is asked last, as it may be stopping too.

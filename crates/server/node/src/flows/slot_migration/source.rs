@@ -296,7 +296,7 @@ impl Node {
         let tables = job.slots.iter().flat_map(|slot| keyspace.tables_of(slot));
         let size = tables.map(|(_, table)| (table.footprint() + table.overhead()) as u64).sum();
         let (is_lossless, replaces) =
-            (self.lossless.is_enrolled(), self.slot_jobs.replaces(job.name));
+            (self.member.is_enrolled(), self.slot_jobs.replaces(job.name));
         let offer = Offer { job, is_given: export.is_given(), size, is_lossless, replaces };
         let some = |bytes: &[u8]| (!bytes.is_empty()).then(|| bytes.to_vec());
         let login = &self.config.primary_login;

@@ -1,10 +1,10 @@
 //! The target of an atomic slot migration: applies the copy, takes the slots and claims them.
 
 use crate::clustering::common_slot;
-use crate::flows::deployment::libraries;
 use crate::node::Node;
 use crate::replica::{CommandEnd, CommandSink};
 use crate::replication_stream::Change;
+use crate::shared_libraries;
 use crate::shared_libraries::differences;
 use crate::slot_jobs::{ClaimStep, JobEnd, Offer, Operation, SlotImport};
 use authority::access::Operation::{LeadShard, MoveSlots, WriteMarker};
@@ -121,7 +121,7 @@ impl Node {
         if topology.has_open(&job.slots) && !offer.is_given {
             return Err("ERR Slots are being manually imported".into());
         }
-        if offer.is_lossless && !offer.is_given && !self.lossless.mode().is_lossless() {
+        if offer.is_lossless && !offer.is_given && !self.member.mode().is_lossless() {
             return Err("ERR The source is in lossless mode, and the target node is not".into());
         }
         let has_keys =
@@ -394,7 +394,7 @@ impl Node {
         if self.own_slots().is_empty() {
             let own = &mut self.data.keyspace.functions;
             let changes = differences(own, &LibraryScope::All, texts);
-            libraries::apply(changes, own, &mut self.data.effects);
+            shared_libraries::apply(changes, own, &mut self.data.effects);
             self.commit(0, &[], &[]);
         }
     }

@@ -115,7 +115,7 @@ impl Site {
             let survivors =
                 reports.iter().filter(|other| own.lossless.copies.contains(&other.node));
             own.lossless.is_in_sync
-                && !own.lossless.is_served
+                && !own.lossless.service.is_served()
                 && own.lossless.copies.len() > 1
                 && survivors.count() == 1
         };

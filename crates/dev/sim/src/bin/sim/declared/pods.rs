@@ -128,7 +128,7 @@ impl Pod {
     }
 
     pub(super) fn report(&self, world: &World) -> Option<Report> {
-        self.inspect(world, Node::own_report)
+        self.inspect(world, Node::report).flatten()
     }
 }
 

@@ -32,11 +32,11 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
-        if !self.lossless.mode().is_declared() {
+        if !self.member.mode().is_declared() {
             return reply.error(UNDECLARED);
         }
         session.modes.is_observer = true;
-        let words = self.manager.pollers.take_option(words, cx.now.mono);
+        let words = self.member.get_mut().manager.pollers.take_option(words, cx.now.mono);
         // Without a report, that manager cannot send orders either.
         if Announcement::is_from_older_release(words) {
             return reply.error(&format!("ERR The manager {}", wire::release::TOO_OLD));
@@ -51,12 +51,14 @@ impl Node {
         let reliance = Reliance::parse(words)
             .or_else(|| announcement.as_ref().and_then(|manager| Reliance::of(&manager.report)));
         if let Some(reliance) = reliance.filter(|reliance| reliance.concerns(&own)) {
-            self.reliance = Some((reliance, cx.now.mono));
+            self.member.get_mut().reliance = Some((reliance, cx.now.mono));
         }
         if let Some(announcement) = announcement {
             let is_leaving = announcement.is_leaving;
-            if self.manager.on_announcement(announcement, &own, cx.now.mono) && is_leaving {
-                self.proxy_route.hold(cx.out);
+            if self.member.get_mut().manager.on_announcement(announcement, &own, cx.now.mono)
+                && is_leaving
+            {
+                self.member.get().proxy_route.hold(cx.out);
             }
         }
     }
@@ -71,7 +73,8 @@ impl Node {
         let Some(deployment) = str::from_utf8(words[0]).ok().and_then(DeploymentId::parse) else {
             return answer(Err("ERR syntax error"), session, cx);
         };
-        let verdict = Verdict::of(&self.own_report(cx.now), deployment);
+        let verdict =
+            self.report(cx.now).map_or(Verdict::Unknown, |own| Verdict::of(&own, deployment));
         Reply::new(cx.buffer, session.protocol).bulk(verdict.name().as_bytes());
     }
 
@@ -86,7 +89,7 @@ impl Node {
         let age = parse_u64(words[0]).and_then(|reported| clock.checked_sub(reported));
         let outcome = match Order::parse(&words[1..]) {
             None => Err("ERR syntax error"),
-            _ if !self.lossless.mode().is_declared() => Err(UNDECLARED),
+            _ if !self.member.mode().is_declared() => Err(UNDECLARED),
             _ if age.is_none_or(|age| age > ORDER_LIFETIME.as_millis()) => {
                 Err("ERR The order is based on an outdated report")
             }
@@ -96,7 +99,7 @@ impl Node {
                 let membership = Membership {
                     deployment,
                     name: self.config.deployment.name.clone(),
-                    node: self.member.id().to_string(),
+                    node: self.member.get().profile.id().to_string(),
                     balanced_for,
                     former_ids: Vec::new(),
                     directives: self.config.remembered_directives(),
@@ -134,7 +137,7 @@ impl Node {
                 return self.config_set(&words, session, cx);
             }
             Order::ExpectRemoval => {
-                self.member.expect_removal(self.config.shape());
+                self.member.get_mut().profile.expect_removal(self.config.shape());
                 Ok(())
             }
             Order::Cluster(words) => {
@@ -146,15 +149,22 @@ impl Node {
             }
             Order::Libraries(update) => self.update_libraries(&update, session, now),
             Order::ShareLibraries => {
-                self.manager.wake();
+                self.member.wake_manager();
                 let nonce = self.random.number();
-                self.libraries.share_all(&self.data.keyspace.functions, nonce, now.mono)
+                self.member.get_mut().libraries.share_all(
+                    &self.data.keyspace.functions,
+                    nonce,
+                    now.mono,
+                )
             }
-            Order::Takeover if !self.own_report(now).lossless.is_lost => {
+            Order::Takeover if !self.own_report(now).lossless.service.is_lost() => {
                 Err("ERR This shard is not lost")
             }
             Order::Takeover => {
-                self.lossless.stand(Motive::Takeover { is_forced: true }, now.mono);
+                self.member
+                    .get_mut()
+                    .lossless
+                    .stand(Motive::Takeover { is_forced: true }, now.mono);
                 return self.await_witnesses(
                     Goal::Promotion(FailoverCause::LosslessTakeover),
                     session,
@@ -166,14 +176,14 @@ impl Node {
                 .map(|to| self.hand_over(to, now, cx.out))
                 .ok_or("ERR That replica is not in sync"),
             Order::Witnesses(witnesses) => {
-                match self.lossless.tenure_mut() {
+                match self.member.get_mut().lossless.tenure_mut() {
                     Some(tenure) => tenure.change_witnesses(witnesses, now.mono),
                     None => self.use_witnesses(witnesses),
                 }
                 Ok(())
             }
             Order::Balanced(balanced_for) | Order::Join { balanced_for, .. } => {
-                if let Some(membership) = self.lossless.membership_mut() {
+                if let Some(membership) = self.member.get_mut().lossless.membership_mut() {
                     membership.balanced_for = balanced_for;
                 }
                 Ok(())
@@ -184,8 +194,8 @@ impl Node {
 
     fn join(&mut self, membership: Membership, is_founder: bool, out: &mut Out) -> Outcome {
         let is_on_its_own =
-            self.clustering.is_none() && self.role.is_primary() && !self.lossless.is_enrolled();
-        match self.lossless.membership() {
+            self.clustering.is_none() && self.role.is_primary() && !self.member.is_enrolled();
+        match self.member.membership() {
             Some(own) if own.deployment != membership.deployment => {
                 return Err("ERR This server is in another deployment");
             }
@@ -205,10 +215,11 @@ impl Node {
                 // The nodes of a new cluster have no slots, and so no clients.
                 let has_keys_to_serve =
                     self.clustering.as_ref().is_none_or(ClusterState::holds_slots);
-                self.member.set_adopted(self.serves_until_adopted() && has_keys_to_serve);
-                self.lossless.set_membership(Some(membership));
+                let is_adopted = self.serves_until_adopted() && has_keys_to_serve;
+                self.member.get_mut().profile.set_adopted(is_adopted);
+                self.member.get_mut().lossless.set_membership(Some(membership));
                 self.shared.change(deployment::Settings::forget_versions);
-                self.verification.set_trusted(false);
+                self.member.get_mut().verification.set_trusted(false);
                 if is_founder {
                     self.begin_settings();
                 }
@@ -216,27 +227,27 @@ impl Node {
         }
         self.change_mode(ModeChange::Join { is_founder });
         self.recovery.keep_record();
-        self.manager.wake();
+        self.member.wake_manager();
         Ok(())
     }
 
     /// Sets the witnesses for a shard that this server may found.
     fn use_witnesses(&mut self, witnesses: Vec<Address>) {
-        if !self.lossless.is_enrolled() && self.config.lossless.addresses() != witnesses {
+        if !self.member.is_enrolled() && self.config.lossless.addresses() != witnesses {
             self.config.lossless.set_addresses(witnesses.iter());
-            self.lossless.step_down();
+            self.member.get_mut().lossless.step_down();
         }
-        self.lossless.configure(&self.config);
+        self.member.get_mut().lossless.configure(&self.config);
     }
 
     fn is_relied_on(&self, now: Now) -> bool {
-        self.reliance.is_some_and(|(reliance, received)| {
+        self.member.get().reliance.is_some_and(|(reliance, received)| {
             reliance.binds(&self.own_report(now), now.mono.since(received))
         })
     }
 
     fn is_empty_spare(&self) -> bool {
-        !self.role.is_replica() && !self.lossless.is_enrolled() && !self.data.has_data()
+        !self.role.is_replica() && !self.member.is_enrolled() && !self.data.has_data()
     }
 
     /// Takes the next step towards being an empty spare. The manager repeats the order until then.
@@ -244,12 +255,12 @@ impl Node {
         let is_cluster_replica = self.clustering.is_some() && self.role.is_replica();
         let has_keys_to_serve = match &self.clustering {
             Some(clustering) => ClusterState::holds_slots(clustering) || self.has_slot_jobs(),
-            None => self.lossless.tenure().is_some() || self.lossless.is_named_primary(),
+            None => self.member.is_elected() || self.member.get().lossless.is_named_primary(),
         };
         if !is_cluster_replica {
             if has_keys_to_serve {
                 return answer(Err("ERR This server is a primary"), session, cx);
-            } else if self.lossless.tenure().is_some() {
+            } else if self.member.is_elected() {
                 // A primary that has given its slots away.
                 self.end_own_shard();
                 return answer(Ok(()), session, cx);
@@ -268,7 +279,7 @@ impl Node {
     fn release_proof(&self) -> Option<Proof> {
         Proof::of_release(Release {
             has_data: self.data.has_data() || self.files.is_loading(),
-            mirrors_primary: self.primary_link.is_up() && !self.lossless.is_tainted(),
+            mirrors_primary: self.primary_link.is_up() && !self.member.get().lossless.is_tainted(),
             has_kept_file: self.rescue.has_kept(self.data_version()),
         })
     }

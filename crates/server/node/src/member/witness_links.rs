@@ -4,39 +4,25 @@
 use crate::node::Node;
 use crate::recovery::DataFile;
 use authority::restart::StartupData;
-use lossless::{Address, Links, LoadedData, WitnessRef};
-use machine::{Action, Event, FileError, FileOutput, Level, Now, Out, Ticket};
+use lossless::{Address, LoadedData, WitnessRef};
+use machine::{Action, FileError, FileOutput, Level, Now, Out, Ticket};
 use session::Awaited;
 
 impl Node {
-    /// Whether an event belongs to a connection to a witness.
-    #[inline]
-    pub(crate) fn is_witness_event(&self, event: &Event<'_>) -> bool {
-        match *event {
-            Event::Closed { conn, .. } => self.lossless.owns(conn),
-            Event::Connected { token, .. }
-            | Event::ConnectFailed { token, .. }
-            | Event::Resolved { token, .. } => Links::owns_token(token),
-            _ => false,
-        }
-    }
-
-    /// Handles such an event, or input from a witness.
-    #[cold]
-    pub(crate) fn on_witness_event(&mut self, event: Event<'_>, now: Now, out: &mut Out) {
-        self.lossless.on_link_event(event, now.mono, out);
-        self.update_gates();
-    }
-
     /// Where a witness that does not answer may have moved to.
     pub(super) fn witness_candidates(&self) -> Vec<Address> {
-        let missing: Vec<&WitnessRef> = self.lossless.protocol().missing_witnesses().collect();
+        let missing: Vec<&WitnessRef> =
+            self.member.get().lossless.protocol().missing_witnesses().collect();
         if missing.is_empty() {
             return Vec::new();
         }
         let is_missing = |id| missing.iter().any(|witness| Some(witness.id) == id);
-        let found =
-            self.manager.reports().filter(|(_, report)| is_missing(report.as_witness.witness));
+        let found = self
+            .member
+            .get()
+            .manager
+            .reports()
+            .filter(|(_, report)| is_missing(report.as_witness.witness));
         found.map(|(at, report)| report.address.as_ref().unwrap_or(at).clone()).collect()
     }
 
@@ -48,12 +34,13 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        let was_reading = self.lossless.is_reading();
-        let done = self.lossless.file_done(ticket, result, now.mono, out);
-        if was_reading && !self.lossless.is_reading() {
+        let was_reading = self.member.is_reading();
+        let done = self.member.get_mut().lossless.file_done(ticket, result, now.mono, out);
+        if was_reading && !self.member.is_reading() {
             self.resume_membership(now, out);
             self.show_mode();
-            self.lossless.configure(&self.config);
+            self.member.get_mut().lossless.configure(&self.config);
+            self.drop_unused_member();
         }
         match done {
             Ok(true) => self.finish_startup(now, out),
@@ -70,12 +57,15 @@ impl Node {
 
     /// Starts lossless mode, once the data is loaded and classified.
     pub(crate) fn start_lossless(&mut self, now: Now, out: &mut Out) {
+        if self.member.is_absent() {
+            return;
+        }
         let start = self.recovery.startup_data();
         let is_complete = self.statistics.unexpected == 0 && !self.files.has_gap();
         // The restart record lags behind an AOF rewrite, and the state file behind a failover.
         let loaded_id = self.stream.restored_position().map(|(id, _)| id);
         let is_own = self.recovery.is_unchanged()
-            || loaded_id.is_some_and(|id| self.lossless.was_stored_with(id));
+            || loaded_id.is_some_and(|id| self.member.get().lossless.was_stored_with(id));
         let is_aof =
             self.recovery.loaded() == Some(DataFile::Aof) && start != StartupData::Restored;
         let has_all_writes = is_complete && !self.recovery.is_aof_truncated();
@@ -83,12 +73,12 @@ impl Node {
             is_clean: has_all_writes && start == StartupData::Clean,
             is_intact_aof: has_all_writes && is_aof && is_own,
         };
-        if self.lossless.is_enrolled() && !is_complete {
+        if self.member.is_enrolled() && !is_complete {
             // Only a full resync makes this a copy of the shard's data again.
             self.stream.mark_unsynced();
         }
-        self.lossless.start(data, out);
-        self.lossless.configure(&self.config);
+        self.member.get_mut().lossless.start(data, out);
+        self.member.get_mut().lossless.configure(&self.config);
         self.advance_lossless(now, out);
     }
 
@@ -100,7 +90,7 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        for (conn, reply) in self.witness.file_done(ticket, result, now, out) {
+        for (conn, reply) in self.member.get_mut().witness.file_done(ticket, result, now, out) {
             self.sessions.reply_deferred(conn, Awaited::WitnessFile, reply.as_bytes(), out);
         }
     }

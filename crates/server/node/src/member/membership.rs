@@ -1,21 +1,15 @@
 //! The `deployment-*` directives: joining, and driving the [manager](deployment::Manager).
 
-pub(super) mod libraries;
-mod replica_set;
-mod report;
-mod returned_clients;
-mod settings;
-
 use crate::clustering::ClusterState;
-use crate::member::ShardRole;
+use crate::member_profile::ShardRole;
 use crate::node::Node;
 use authority::mode::{ModeChange, Requirement, Supersession};
 use cluster::message::ToCluster;
 use cluster::{NodeId, NodeView};
 use config::{Change, Config};
-use deployment::{ClusterNode, Manager, Report, Situation};
+use deployment::{ClusterNode, Report, Situation};
 use lossless::{Address, DeploymentId, Membership};
-use machine::{Action, Event, Instant, Level, Now, Out};
+use machine::{Action, Instant, Level, Now, Out};
 use session::Awaited;
 use session::event_log::Entry;
 
@@ -24,20 +18,21 @@ impl Node {
     /// Whether this server has joined a deployment.
     #[inline]
     pub(crate) fn is_member(&self) -> bool {
-        self.lossless.membership().is_some()
+        self.member.membership().is_some()
     }
 
     /// Whether a rolling update has to wait for this server.
     pub(crate) fn awaits_place(&self) -> bool {
-        self.lossless.mode().is_declared()
+        self.member.mode().is_declared()
             && !self.serves_until_adopted()
-            && !(self.manager.is_confirmed() && self.manager.has_been_verified())
+            && !(self.member.get().manager.is_confirmed()
+                && self.member.get().manager.has_been_verified())
     }
 
     /// Whether clients may be routed to this server's data before it has joined. They may not if
     /// there are several primaries with data, because the manager adopts only one.
-    pub(crate) fn serves_until_adopted(&self) -> bool {
-        if !self.lossless.mode().awaits_adoption() || self.requirement() == Requirement::Placement {
+    pub(super) fn serves_until_adopted(&self) -> bool {
+        if !self.member.mode().awaits_adoption() || self.requirement() == Requirement::Placement {
             return false;
         }
         let is_primary = |peer: &&Report| {
@@ -47,7 +42,8 @@ impl Node {
                 && !peer.replication.is_replica
                 && peer.cluster.slots.is_empty()
         };
-        let peers = self.manager.reports().map(|(_, report)| report).filter(is_primary);
+        let peers =
+            self.member.get().manager.reports().map(|(_, report)| report).filter(is_primary);
         // An empty primary counts itself, because its clients would give it data.
         let own = (self.role.is_primary() && self.clustering.is_none()).then_some(&self.run_id);
         let mut runs = peers.map(|peer| &peer.run).chain(own);
@@ -55,9 +51,9 @@ impl Node {
     }
 
     /// The error for a data command on a server that has no role in its replica set.
-    pub(crate) fn deployment_error(&self, now: Instant) -> String {
-        let status = self.manager.status(now);
-        let why = match self.proxy_route.primary().filter(|_| self.is_member()) {
+    pub(super) fn deployment_error(&self, now: Instant) -> String {
+        let status = self.member.get().manager.status(now);
+        let why = match self.member.get().proxy_route.primary().filter(|_| self.is_member()) {
             Some(primary) => format!("This server is a spare. The primary is {primary}"),
             None => format!("This server has no place in its deployment yet. {}", status.text),
         };
@@ -86,91 +82,111 @@ impl Node {
         }
         // A `lossless no` in the file does not contradict this CONFIG SET.
         config.lossless.is_declined = false;
-        if (self.is_member() || self.lossless.is_enrolled()) && !config.is_declared() {
+        if (self.is_member() || self.member.is_enrolled()) && !config.is_declared() {
             Err("this server has joined its deployment. Send LOSSLESS FORGET to leave it")
         } else {
             config.check_deployment()
         }
     }
 
+    /// Applies the directives of a starting server, and begins to read the state file.
+    pub(crate) fn start_member(&mut self, out: &mut Out) {
+        self.configure_deployment(false, out);
+        self.member.get_mut().lossless.begin(self.file_ids.next(), &self.config, out);
+    }
+
+    /// Applies a changed configuration, which may declare a deployment.
+    pub(crate) fn reconfigure_member(&mut self, out: &mut Out) {
+        if self.config.is_declared() {
+            self.ensure_member();
+        }
+        if !self.member.is_absent() {
+            self.member.get_mut().lossless.configure(&self.config);
+            self.configure_deployment(true, out);
+        }
+    }
+
     /// Applies the directives. `is_running`: they come from CONFIG SET.
-    pub(crate) fn configure_deployment(&mut self, is_running: bool, out: &mut Out) {
+    fn configure_deployment(&mut self, is_running: bool, out: &mut Out) {
         if !self.config.is_declared() {
-            let was_declared = self.lossless.mode().is_declared();
+            let was_declared = self.member.mode().is_declared();
             self.change_mode(ModeChange::Undeclare);
-            if was_declared && !self.lossless.mode().is_declared() {
-                self.lossless.step_down();
-                let requests = self.lossless.take_requests(|_| true);
+            if was_declared && !self.member.mode().is_declared() {
+                self.member.get_mut().lossless.step_down();
+                let requests = self.member.get_mut().lossless.take_requests(|_| true);
                 self.fail_requests(requests, "this server has left its deployment", out);
                 // The records would let a former member be elected, or block a later deployment.
-                self.witness.reset(out);
+                self.member.get_mut().witness.reset(out);
             }
-            self.manager.stop(out);
+            self.member.get_mut().manager.stop(out);
             self.abandon_changes(out);
-            for (conn, reply) in self.libraries.abandon() {
+            for (conn, reply) in self.member.get_mut().libraries.abandon() {
                 self.sessions.reply_deferred(conn, Awaited::Settings, &reply, out);
             }
             self.disconnect_proxy_clients(out);
-            return self.proxy_route.close(out);
+            return self.member.get_mut().proxy_route.close(out);
         }
-        self.lossless.change_mode(ModeChange::Declare { is_running });
-        self.manager.configure(self.config.declaration(), self.config.witness_link_options());
+        self.member.get_mut().lossless.change_mode(ModeChange::Declare { is_running });
+        self.member
+            .get_mut()
+            .manager
+            .configure(self.config.declaration(), self.config.witness_link_options());
         // The ID identifies the deployment, so its name may change.
-        if let Some(membership) = self.lossless.membership_mut() {
+        if let Some(membership) = self.member.get_mut().lossless.membership_mut() {
             membership.name.clone_from(&self.config.deployment.name);
             membership.directives = self.config.remembered_directives();
         }
-        self.lossless.wake();
+        self.member.wake_shard();
     }
 
     /// The state file has been read, and says whether this server has joined, and in which role.
-    pub(crate) fn resume_membership(&mut self, now: Now, out: &mut Out) {
-        let Some(Membership { node, .. }) = self.lossless.membership() else {
+    pub(super) fn resume_membership(&mut self, now: Now, out: &mut Out) {
+        let Some(Membership { node, .. }) = self.member.membership() else {
             if self.config.is_replica_set() {
                 self.apply_replicaof(now, out);
             }
             return;
         };
         if let Some(id) = NodeId::parse(node.as_bytes()) {
-            self.member.set_id(id);
+            self.member.get_mut().profile.set_id(id);
         }
-        if let Some(membership) = self.lossless.membership_mut() {
+        if let Some(membership) = self.member.get_mut().lossless.membership_mut() {
             membership.directives = self.config.remembered_directives();
         }
-        self.manager.resume(now.mono, out);
+        self.member.get_mut().manager.resume(now.mono, out);
         self.change_mode(ModeChange::Join { is_founder: false });
         self.start_in_replica_set(now, out);
     }
 
     /// Takes this server out of its deployment and out of lossless mode, with its data.
-    pub(crate) fn leave_deployment(&mut self) {
+    pub(super) fn leave_deployment(&mut self) {
         let is_spare =
-            self.clustering.is_none() && !self.lossless.is_enrolled() && !self.role.is_replica();
+            self.clustering.is_none() && !self.member.is_enrolled() && !self.role.is_replica();
         if self.is_member() {
-            self.lossless.set_membership(None);
-            self.manager.leave();
+            self.member.get_mut().lossless.set_membership(None);
+            self.member.get_mut().manager.leave();
             if self.clustering.is_none() {
                 // Only a member has a node ID, and the primary is about to leave too.
                 self.primary_link.expect_any_node();
             }
             self.shared.change(deployment::Settings::forget_versions);
             // No other server can vouch for its users any more.
-            self.verification.set_trusted(true);
+            self.member.get_mut().verification.set_trusted(true);
         }
-        self.lossless.forget();
+        self.member.get_mut().lossless.forget();
         self.change_mode(ModeChange::Forget { is_spare });
     }
 
     /// Whether this node is in a cluster that has no member of a deployment. Joining that
     /// deployment would merge two clusters, and one would lose its slots and keys.
-    pub(crate) fn is_in_other_cluster(&self, deployment: DeploymentId) -> bool {
+    pub(super) fn is_in_other_cluster(&self, deployment: DeploymentId) -> bool {
         let nodes = self.cluster_nodes();
         let is_known_member = |peer: &Report| {
             peer.deployment == Some(deployment) && nodes.iter().any(|node| node.id == peer.node)
         };
         let holds_slots = self.clustering.as_ref().is_some_and(ClusterState::holds_slots);
         (!nodes.is_empty() || holds_slots)
-            && !self.manager.reports().any(|(_, peer)| is_known_member(peer))
+            && !self.member.get().manager.reports().any(|(_, peer)| is_known_member(peer))
     }
 
     /// Decides whether a server that has not joined goes on serving what it has.
@@ -189,9 +205,9 @@ impl Node {
             || own.replication.is_replica
             || own.lossless.shard.is_some()
             || !own.cluster.slots.is_empty();
-        if self.manager.reports().any(|(_, peer)| is_serving_member(peer)) {
+        if self.member.get().manager.reports().any(|(_, peer)| is_serving_member(peer)) {
             self.change_mode(ModeChange::MeetDeployment);
-        } else if self.manager.is_surveyed() && has_history {
+        } else if self.member.get().manager.is_surveyed() && has_history {
             self.change_mode(ModeChange::FindHistory);
         }
     }
@@ -199,24 +215,25 @@ impl Node {
     /// Stops a member if the reports show a later generation, or its own original.
     fn check_generation(&mut self, own: &Report, now: Now, out: &mut Out) {
         // This is saved at once, because the server may restart before it has loaded its data.
-        let is_given_up = own.lossless.shard.is_some() && self.manager.has_found_successor();
+        let is_given_up =
+            own.lossless.shard.is_some() && self.member.get().manager.has_found_successor();
         if !self.is_member() || own.activity.is_starting && !is_given_up {
             return;
         }
-        let polled = self.manager.reports().map(|(_, report)| report);
-        let peers = polled.chain(self.manager.announced(now.mono));
-        let is_superseded =
-            peers.clone().any(|peer| peer.supersedes(own)) || self.manager.has_found_successor();
+        let polled = self.member.get().manager.reports().map(|(_, report)| report);
+        let peers = polled.chain(self.member.get().manager.announced(now.mono));
+        let is_superseded = peers.clone().any(|peer| peer.supersedes(own))
+            || self.member.get().manager.has_found_successor();
         // The witnesses find the clone of a server that is in a shard. A spare contacts none.
         let is_original =
             |peer: &Report| peer.node == own.node && peer.run != own.run && peer.clock > own.clock;
         let is_clone = own.lossless.shard.is_none()
-            && self.manager.reports().any(|(_, peer)| is_original(peer));
+            && self.member.get().manager.reports().any(|(_, peer)| is_original(peer));
         // A later member has to recognise the servers that were given up before it joined.
         let members = peers.filter(|peer| own.shares_deployment(peer));
         let former_ids = members.map(|peer| &peer.former_ids).max_by_key(|ids| ids.len());
         if let Some(ids) = former_ids.filter(|ids| ids.len() > own.former_ids.len()).cloned() {
-            self.lossless.add_former_ids(&ids);
+            self.member.get_mut().lossless.add_former_ids(&ids);
         }
         let has_nothing = !own.directives.shape.is_cluster
             && own.lossless.shard.is_none()
@@ -234,8 +251,9 @@ impl Node {
     /// Ends a clone that `deployment-peers` leads to, such as a replacement host that was made from
     /// another server's volume. Its next process makes a [fresh start](crate::FreshStart).
     fn restart_declared_clone(&self, own: &Report, out: &mut Out) {
-        let saved = self.lossless.saved_state().and_then(|state| state.supersession);
-        let is_declared = || self.manager.all_reports().any(|(_, peer)| peer.run == own.run);
+        let saved = self.member.get().lossless.saved_state().and_then(|state| state.supersession);
+        let is_declared =
+            || self.member.get().manager.all_reports().any(|(_, peer)| peer.run == own.run);
         if self.is_member() && saved == Some(Supersession::Duplicate) && is_declared() {
             let text = "Exiting, because this copy of another server is in deployment-peers. At \
                         its next start, it renames its files and joins as a new server";
@@ -248,35 +266,17 @@ impl Node {
 
 /// The manager.
 impl Node {
-    /// Handles an event if it belongs to the manager or the role check. Returns whether it does.
-    #[inline]
-    pub(crate) fn offer_to_surveys(&mut self, event: &Event<'_>, now: Now, out: &mut Out) -> bool {
-        let is_for_manager = match *event {
-            Event::Closed { conn, .. } => self.manager.owns(conn),
-            Event::Connected { token, .. }
-            | Event::ConnectFailed { token, .. }
-            | Event::Resolved { token, .. } => Manager::owns_token(token),
-            _ => false,
-        };
-        if is_for_manager {
-            self.manager.handle(event, now.mono, out);
-        } else if self.recovery.role_check().owns(event) {
-            self.recovery.role_check_mut().handle(event, &self.run_id, out);
-        } else {
-            return false;
-        }
-        true
-    }
-
     /// The lossless protocol has taken a step.
-    pub(crate) fn on_shard_change(&mut self, now: Now, out: &mut Out) {
+    pub(super) fn on_shard_change(&mut self, now: Now, out: &mut Out) {
         let role = ShardRole {
-            is_serving: self.lossless.is_serving(),
+            is_serving: self.member.is_serving(),
             is_replica: self.role.is_replica(),
-            term: self.lossless.protocol().record().map_or(0, |record| record.term.number),
+            term: self.member.record().map_or(0, |record| record.term.number),
         };
-        if self.member.update_role(role) || self.lossless.has_unknown_replica() {
-            self.manager.wake();
+        if self.member.get_mut().profile.update_role(role)
+            || self.member.get().lossless.has_unknown_replica()
+        {
+            self.member.wake_manager();
         }
         if self.config.is_replica_set() {
             self.advance_replica_set(now, out);
@@ -286,9 +286,13 @@ impl Node {
     /// Advances the manager if that is due.
     #[inline]
     pub(crate) fn advance_deployment(&mut self, now: Now, out: &mut Out) {
-        if self.lossless.mode().is_declared() {
-            let is_late = self.changes.deadline().is_some_and(|deadline| deadline <= now.mono);
-            if self.manager.deadline() <= now.mono || is_late {
+        if self.member.is_absent() {
+            return;
+        }
+        if self.member.mode().is_declared() {
+            let is_late =
+                self.member.get().changes.deadline().is_some_and(|deadline| deadline <= now.mono);
+            if self.member.get().manager.deadline() <= now.mono || is_late {
                 self.run_manager(now, out);
             }
             self.advance_handover(now, out);
@@ -298,22 +302,22 @@ impl Node {
 
     #[cold]
     fn run_manager(&mut self, now: Now, out: &mut Out) {
-        self.witness.prepare(now.mono, out);
-        for settings in self.manager.take_settings() {
+        self.member.get_mut().witness.prepare(now.mono, out);
+        for settings in self.member.get_mut().manager.take_settings() {
             self.merge_settings(settings);
         }
         self.apply_settings(now, out);
         self.follow_hash_seed();
-        self.libraries.observe(&self.data.keyspace.functions, now.mono);
+        self.member.get_mut().libraries.observe(&self.data.keyspace.functions, now.mono);
         let (mut own, cluster) = (self.own_report(now), self.cluster_nodes());
         self.hand_over_users(&mut own, now, out);
         self.advance_libraries(&own, now, out);
         let others = self.member_addresses(&cluster, now.mono);
         let is_isolated = self.is_isolated(now.mono);
         let wants_pop_hold = self.shutdown.pop_hold_deadline().is_some();
-        let is_urgent = self.changes.needs_reports()
-            || self.libraries.has_clients()
-            || self.verification.deadline().is_some()
+        let is_urgent = self.member.get().changes.needs_reports()
+            || self.member.get().libraries.has_clients()
+            || self.member.get().verification.deadline().is_some()
             || self.shutdown.departure().is_some()
             || wants_pop_hold;
         let settings = self.shared.get();
@@ -322,12 +326,12 @@ impl Node {
             cluster: &cluster,
             others: &others,
             is_isolated,
-            has_library_update: self.libraries.is_pending(),
+            has_library_update: self.member.get().libraries.is_pending(),
             settings,
             is_urgent,
             wants_pop_hold,
         };
-        if let Some(step) = self.manager.advance(situation, now.mono, out) {
+        if let Some(step) = self.member.get_mut().manager.advance(situation, now.mono, out) {
             out.log(Level::Notice, format_args!("Deployment '{}': {step}", own.name));
             self.event_log.record(Entry::new("deployment-step", now).with("step", step));
             self.save_history(now, out);
@@ -362,22 +366,23 @@ impl Node {
     /// The addresses of the members that the record, the cluster and the manager name.
     fn member_addresses(&self, cluster: &[ClusterNode], now: Instant) -> Vec<Address> {
         let mut addresses = Vec::new();
-        if let Some(record) = self.lossless.protocol().record() {
+        if let Some(record) = self.member.record() {
             addresses.extend(record.members.iter().map(|member| member.identity.address.clone()));
         }
         addresses.extend(cluster.iter().filter_map(|node| node.address.clone()));
-        addresses.extend(self.manager.announced(now).and_then(|manager| manager.address.clone()));
+        addresses.extend(
+            self.member.get().manager.announced(now).and_then(|manager| manager.address.clone()),
+        );
         addresses
     }
 
     /// See [`Situation::is_isolated`].
     fn is_isolated(&self, now: Instant) -> bool {
         let topology = self.clustering.as_ref().and_then(ClusterState::topology);
-        let lacks_witnesses =
-            self.lossless.is_enrolled() && !self.lossless.protocol().has_witness_majority(now);
+        let lacks_witnesses = self.member.is_enrolled() && !self.member.has_witness_majority(now);
         lacks_witnesses
             || topology.is_some_and(|topology| !topology.ok)
-            || self.lossless.has_unknown_replica()
+            || self.member.get().lossless.has_unknown_replica()
             || self.clustering.as_ref().is_some_and(|clustering| clustering.wants_survey(now))
     }
 
@@ -385,10 +390,8 @@ impl Node {
         let topology = self.clustering.as_ref().and_then(ClusterState::topology);
         let Some(topology) = topology else { return Vec::new() };
         let mut has_slots = vec![false; topology.nodes.len()];
-        for run in topology.owners.chunk_by(u16::eq) {
-            if let Some(owner) = has_slots.get_mut(usize::from(run[0])) {
-                *owner = true;
-            }
+        for run in topology.runs.iter() {
+            has_slots[usize::from(run.owner)] = true;
         }
         let describe = |(node, has_slots): (&NodeView, bool)| ClusterNode {
             id: node.id.to_string(),
@@ -403,7 +406,7 @@ impl Node {
     /// Sends the control plane the peers whose release cannot authenticate on the cluster bus.
     fn exempt_older_peers(&self, own: &Report, out: &mut Out) {
         let Some(clustering) = &self.clustering else { return };
-        for (_, peer) in self.manager.all_reports() {
+        for (_, peer) in self.member.get().manager.all_reports() {
             if !peer.cluster.authenticates_bus
                 && (peer.name == own.name || own.shares_deployment(peer))
                 && let Some(id) = NodeId::parse(peer.node.as_bytes())
@@ -417,7 +420,9 @@ impl Node {
     fn introduce_members(&self, own: &Report, out: &mut Out) {
         let Some(clustering) = &self.clustering else { return };
         let Some(topology) = clustering.topology() else { return };
-        for (_, peer) in self.manager.reports().filter(|(_, peer)| own.shares_deployment(peer)) {
+        for (_, peer) in
+            self.member.get().manager.reports().filter(|(_, peer)| own.shares_deployment(peer))
+        {
             let (Some(id), Some(address), &[port, bus_port]) = (
                 NodeId::parse(peer.node.as_bytes()),
                 &peer.address,
@@ -434,5 +439,16 @@ impl Node {
                 clustering.send_to_control_plane(ToCluster::Introduce { id, ip, ports }, out);
             }
         }
+    }
+
+    /// Changes the mode, which the directive `lossless` then shows.
+    pub(super) fn change_mode(&mut self, change: ModeChange) {
+        self.member.get_mut().lossless.change_mode(change);
+        self.show_mode();
+    }
+
+    /// Updates the directive `lossless`, for CONFIG GET and CONFIG REWRITE.
+    pub(super) fn show_mode(&mut self) {
+        self.config.lossless.on = self.member.mode().is_lossless();
     }
 }

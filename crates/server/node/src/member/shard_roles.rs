@@ -39,9 +39,9 @@ impl Node {
     }
 
     /// Ends this primary's shard at the witnesses. The node stays lossless, to join another shard.
-    pub(crate) fn end_own_shard(&mut self) {
-        self.lossless.upstream_mut().begin_departure();
-        if let Some(tenure) = self.lossless.tenure_mut() {
+    pub(super) fn end_own_shard(&mut self) {
+        self.member.get_mut().lossless.upstream_mut().begin_departure();
+        if let Some(tenure) = self.member.get_mut().lossless.tenure_mut() {
             tenure.disable();
         }
     }
@@ -53,15 +53,15 @@ impl Node {
         if is_replaced {
             // This node's write lease may be from before the failover, and prove nothing.
             let timeout = Span::millis(self.config.cluster.node_timeout);
-            self.lossless.bar_founding(now.mono + timeout);
-        } else if !self.lossless.upstream().is_departing() {
+            self.member.get_mut().lossless.bar_founding(now.mono + timeout);
+        } else if !self.member.get().lossless.upstream().is_departing() {
             self.change_mode(ModeChange::DropLossless);
         }
         self.end_lossless(now, out);
     }
 
     fn on_elected(&mut self, motive: Motive, now: Now, out: &mut Out) {
-        let requested = self.lossless.goals().find_map(|goal| match goal {
+        let requested = self.member.get().lossless.goals().find_map(|goal| match goal {
             Goal::Promotion(cause) => Some(*cause),
             _ => None,
         });
@@ -76,7 +76,9 @@ impl Node {
             self.report_replication_state(now, out);
         } else if let Some(clustering) = &self.clustering {
             // The control plane answers with the promotion.
-            if let Some(primary) = NodeId::parse(self.lossless.upstream().name().as_bytes()) {
+            if let Some(primary) =
+                NodeId::parse(self.member.get().lossless.upstream().name().as_bytes())
+            {
                 clustering.send_to_control_plane(ToCluster::Elected { primary, cause }, out);
             }
         } else {
@@ -92,12 +94,12 @@ impl Node {
         }
         // Acknowledged writes may be lost, which the proxies must not hide.
         if matches!(motive, Motive::Takeover { .. } | Motive::Empty)
-            || self.lossless.protocol().record().is_some_and(Record::is_unverified)
+            || self.member.record().is_some_and(Record::is_unverified)
         {
-            self.reply_table.clear();
+            self.member.get_mut().reply_table.clear();
         }
         self.update_record(now, out);
-        let requests = self.lossless.take_requests(Goal::is_election);
+        let requests = self.member.get_mut().lossless.take_requests(Goal::is_election);
         self.complete_requests(requests, now, out);
     }
 
@@ -121,16 +123,19 @@ impl Node {
 
     /// This node is a primary in a shard: from now on its replies wait for commits.
     pub(crate) fn begin_holding(&mut self, out: &mut Out) {
-        *self.lossless.upstream_mut() = Upstream::default();
-        if self.lossless.is_enrolled() {
+        if self.member.is_absent() {
+            return self.member.renew_copy();
+        }
+        *self.member.get_mut().lossless.upstream_mut() = Upstream::default();
+        if self.member.is_enrolled() {
             self.ensure_backlog();
             self.stream.mark_synced();
-            self.held.begin(self.stream.end());
+            self.member.get_mut().held.begin(self.stream.end());
             out.hold_writes(true);
-            self.lossless.wake();
-        } else if self.lossless.is_tainted() {
+            self.member.wake_shard();
+        } else if self.member.get().lossless.is_tainted() {
             // The local writes of a former replica are now the primary's.
-            self.lossless.renew_copy();
+            self.member.get_mut().lossless.renew_copy();
         }
     }
 
@@ -139,10 +144,10 @@ impl Node {
             let text =
                 "They may be an old snapshot, so this node leaves the in-sync set and resyncs";
             out.log(Level::Warning, format_args!("Lossless mode: {failure}. {text}"));
-            self.lossless.renew_id();
+            self.member.get_mut().lossless.renew_id();
         }
-        let reason = self.lossless.explain(&failure.to_string());
-        let requests = self.lossless.take_requests(Goal::is_election);
+        let reason = self.member.get().lossless.explain(&failure.to_string());
+        let requests = self.member.get_mut().lossless.take_requests(Goal::is_election);
         let is_requested = !requests.is_empty();
         self.fail_requests(requests, &failure.to_string(), out);
         let is_routine =
@@ -161,13 +166,13 @@ impl Node {
     pub(super) fn resume_empty_shard(&mut self, now: Now, out: &mut Out) {
         if self.clustering.as_ref().is_some_and(|cluster| !cluster.holds_slots())
             && self.may(Operation::LeadShard)
-            && self.lossless.is_named_primary()
-            && !self.lossless.is_in_sync()
-            && self.lossless.protocol().is_deserted(now.mono)
+            && self.member.get().lossless.is_named_primary()
+            && !self.member.is_in_sync()
+            && self.member.get().lossless.protocol().is_deserted(now.mono)
         {
             let text = "This lossless shard has no slots: this node replaces its in-sync set";
             out.log(Level::Notice, format_args!("{text}"));
-            self.lossless.stand(Motive::Empty, now.mono);
+            self.member.get_mut().lossless.stand(Motive::Empty, now.mono);
         }
     }
 
@@ -187,14 +192,35 @@ impl Node {
         self.replicate_from(address.target(), now, out);
     }
 
+    /// Stands for election at the request of the control plane, after FAIL or CLUSTER FAILOVER.
+    pub(crate) fn ask_witnesses(&mut self, is_manual: bool, now: Now) {
+        // With a tenure, the control plane is about to learn that this node has been elected.
+        if !self.member.is_absent() && self.role.is_replicating() && !self.member.is_elected() {
+            let motive = if is_manual { Motive::Requested } else { Motive::PrimaryFailed };
+            self.member.get_mut().lossless.stand(motive, now.mono);
+            if !is_manual && self.is_unfit() {
+                self.member.get_mut().lossless.yield_to_rivals();
+            }
+        }
+    }
+
+    /// Leaves the shard without asking the witnesses, because the data is about to be deleted.
+    pub(crate) fn give_up_copy(&mut self, now: Now, out: &mut Out) {
+        if self.member.is_enrolled() {
+            self.member.get_mut().lossless.forget();
+            self.end_lossless(now, out);
+        }
+        self.member.renew_copy();
+    }
+
     /// The node has left its shard. It replicates asynchronously, if its mode allows that.
-    pub(crate) fn end_lossless(&mut self, now: Now, out: &mut Out) {
-        self.lossless.upstream_mut().on_left();
+    pub(super) fn end_lossless(&mut self, now: Now, out: &mut Out) {
+        self.member.get_mut().lossless.upstream_mut().on_left();
         // A later shard gets the witnesses that this one had in the end.
-        self.lossless.set_witnesses(self.config.lossless.addresses());
+        self.member.get_mut().lossless.set_witnesses(self.config.lossless.addresses());
         self.reconcile();
         if self.role.is_primary() {
-            self.held.end(&mut self.sessions, out);
+            self.member.get_mut().held.end(&mut self.sessions, out);
             self.recovery.resume(now.mono, out);
             self.advance_recovery(now, out);
         }
@@ -204,15 +230,16 @@ impl Node {
     /// Moves a replica that has not joined its replica set to the primary of its record. Its files
     /// are from lossless mode without a deployment, where `replicaof` may name a former primary.
     pub(super) fn follow_elected_primary(&mut self, now: Now, out: &mut Out) {
-        let is_idle = self.lossless.protocol().electing().is_none() && !self.failover.is_on();
+        let is_idle =
+            self.member.get().lossless.protocol().electing().is_none() && !self.failover.is_on();
         if self.clustering.is_some() || self.is_member() || !self.role.is_replica() || !is_idle {
             return;
         }
-        let Some(record) = self.lossless.protocol().record() else { return };
+        let Some(record) = self.member.record() else { return };
         let primary = record.primary().clone();
         let is_following = self.primary_link.target() == Some(&primary.identity.address.target())
-            || self.primary_link.is_up() && self.lossless.is_in_sync();
-        if !is_following && self.lossless.is_served_by_other(now.mono) {
+            || self.primary_link.is_up() && self.member.is_in_sync();
+        if !is_following && self.member.is_served_by_other(now.mono) {
             self.on_replaced(&primary, now, out);
         }
     }

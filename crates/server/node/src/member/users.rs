@@ -1,26 +1,21 @@
 //! What a member of a deployment checks before a request: whether it may trust the client's user,
-//! whether it may answer a proxy's read, and which slots a proxy's SCAN may visit.
+//! and whether it may answer a proxy's read.
 
-use super::admit::CommandRejection;
-use super::{Call, RequestContext};
 use crate::node::Node;
+use crate::request::{Call, CommandRejection, RequestContext};
 use crate::shared_settings::is_own_user;
 use deployment::Report;
 use machine::{Level, Now, Out};
 use session::acl::DEFAULT_USER;
 use session::{Awaited, Session, gate};
-use store::command::Request;
 use wire::command::{Command, CommandId, Group};
-use wire::proxied::{
-    NOT_IN_SYNC, REJECTED_BY_PEERS, SLOT_CURSOR, UNVERIFIED_USERS, USERS_VERIFIED,
-};
-use wire::slot::SLOTS;
+use wire::proxied::{NOT_IN_SYNC, REJECTED_BY_PEERS, UNVERIFIED_USERS, USERS_VERIFIED};
 
 /// The length of the code for DEPLOYMENT SETTINGS TRUST, in hexadecimal digits.
 const TRUST_CODE_DIGITS: usize = 32;
 
 /// The user as which a request authenticates, and its password, if it does.
-pub(crate) fn credentials<'a>(id: CommandId, args: &[&'a [u8]]) -> Option<[&'a [u8]; 2]> {
+pub(super) fn credentials<'a>(id: CommandId, args: &[&'a [u8]]) -> Option<[&'a [u8]; 2]> {
     match (id, args) {
         (CommandId::Auth, [_, password]) => Some([DEFAULT_USER, password]),
         (CommandId::Auth, [_, user, password]) => Some([user, password]),
@@ -76,11 +71,10 @@ fn is_safe_shutdown(spec: &Command, args: &[&[u8]], is_persistent: bool) -> bool
         }
 }
 
-/// Users.
 impl Node {
     /// Whether this server has every revocation that its deployment has confirmed.
     pub(super) fn has_current_users(&self, now: Now) -> bool {
-        !self.lossless.mode().is_declared() || self.manager.is_verified(now.mono)
+        !self.member.mode().is_declared() || self.member.get().manager.is_verified(now.mono)
     }
 
     /// The same, or there is no deployment yet that could have revoked anything.
@@ -88,33 +82,36 @@ impl Node {
         let has_other_users = || {
             let name = &self.config.deployment.name;
             self.shared.get().has_users()
-                || !self.manager.reaches_most_peers()
+                || !self.member.get().manager.reaches_most_peers()
                 || self
+                    .member
+                    .get()
                     .manager
                     .reports()
                     .any(|(_, peer)| peer.shared.overrides_users && peer.name == *name)
         };
         self.has_current_users(now)
-            || self.verification.is_trusted()
+            || self.member.get().verification.is_trusted()
             || !self.may_be_member() && (self.serves_until_adopted() || !has_other_users())
     }
 
     /// Whether this server is a member, or has not read the file that tells.
     fn may_be_member(&self) -> bool {
-        self.is_member() || self.lossless.is_reading()
+        self.is_member() || self.member.is_reading()
     }
 
     /// Whether this server may have been removed before the servers' own user was changed.
     fn is_rejected_member(&self) -> bool {
-        self.is_member() && self.manager.rejected_by().is_some()
+        self.is_member() && self.member.get().manager.rejected_by().is_some()
     }
 
     /// Whether this server doubts the servers' own user too. An empty spare that is no witness has
     /// nothing to protect, and has to obey the manager before it can verify its users. An empty
     /// primary is protected, or the protection would begin in the middle of its first transaction.
     fn is_protected(&self) -> bool {
-        let may_be_in_shard = self.lossless.is_enrolled() || self.lossless.is_reading();
-        let may_be_witness = self.witness.has_replicated_shard() || self.witness.is_reading();
+        let may_be_in_shard = self.member.is_enrolled() || self.member.is_reading();
+        let may_be_witness = self.member.get().witness.has_replicated_shard()
+            || self.member.get().witness.is_reading();
         self.may_be_member()
             && (may_be_in_shard
                 || may_be_witness
@@ -131,7 +128,7 @@ impl Node {
 
     /// Whether such a session is refused a request. That includes a recovery, which would make this
     /// server's users the current ones.
-    pub(super) fn refuses_unverified(
+    pub(crate) fn refuses_unverified(
         &self,
         session: &Session,
         spec: &Command,
@@ -159,7 +156,7 @@ impl Node {
                 && peer.deployment.is_none()
                 && !peer.activity.is_starting
         };
-        own.is_paused && self.manager.reports().any(|(_, peer)| has_left(peer))
+        own.is_paused && self.member.get().manager.reports().any(|(_, peer)| has_left(peer))
     }
 
     /// Runs DEPLOYMENT SETTINGS TRUST, and returns its reply. A client whose password may be
@@ -167,40 +164,40 @@ impl Node {
     ///
     /// # Errors
     /// Where the code is, or why the command does not apply.
-    pub(crate) fn trust_users(
+    pub(super) fn trust_users(
         &mut self,
         code: Option<&[u8]>,
         session: &Session,
         now: Now,
         out: &mut Out,
     ) -> Result<&'static str, String> {
-        if !self.lossless.mode().is_declared() {
+        if !self.member.mode().is_declared() {
             return Err("ERR This server is in no deployment, so it always trusts its users".into());
         } else if session.modes.is_proxied {
             return Err("ERR TRUST applies to one server. Send it to a client port".into());
         } else if self.has_current_users(now) {
             return Ok(USERS_VERIFIED);
-        } else if self.verification.is_trusted() {
+        } else if self.member.get().verification.is_trusted() {
             return Ok("OK");
         }
-        self.manager.wake();
-        let has_code = code.is_some_and(|code| self.trust_code.redeem(code));
+        self.member.wake_manager();
+        let has_code = code.is_some_and(|code| self.member.get_mut().trust_code.redeem(code));
         if !has_code && (self.is_protected() || self.doubts(session, now)) {
-            self.trust_code.prepare(|| self.acl.random_digits(TRUST_CODE_DIGITS));
-            return Err(self.trust_code.demand());
+            self.member.get_mut().trust_code.prepare(|| self.acl.random_digits(TRUST_CODE_DIGITS));
+            return Err(self.member.get_mut().trust_code.demand());
         }
-        self.verification.set_trusted(true);
+        self.member.get_mut().verification.set_trusted(true);
         let text = "This server accepts its users without a majority, as requested by";
         out.log(Level::Warning, format_args!("{text} the client at {}", session.remote()));
         Ok("OK")
     }
 
     /// Writes that code. A protected server does so in advance, because its disk may fail later.
-    pub(crate) fn save_trust_code(&mut self, now: Now, out: &mut Out) {
+    pub(super) fn save_trust_code(&mut self, now: Now, out: &mut Out) {
         if self.is_member() && self.is_protected() {
-            self.trust_code.prepare(|| self.acl.random_digits(TRUST_CODE_DIGITS));
+            self.member.get_mut().trust_code.prepare(|| self.acl.random_digits(TRUST_CODE_DIGITS));
         }
-        self.trust_code.save(now.mono, out);
+        self.member.get_mut().trust_code.save(now.mono, out);
     }
 
     /// A session has got its user.
@@ -210,14 +207,14 @@ impl Node {
         session.modes.is_own_user = is_own_user(&self.config, session.user().name());
         session.set_closed(gate::VERIFIED, is_unverified);
         if is_unverified {
-            self.verification.add_session();
+            self.member.get_mut().verification.add_session();
         }
     }
 
     /// Accepts the sessions that have authenticated meanwhile, once the users are current. Those
     /// whose user has changed are disconnected by then.
-    pub(crate) fn verify_sessions(&mut self, now: Now) {
-        if self.has_current_users(now) && self.verification.on_verified() {
+    pub(super) fn verify_sessions(&mut self, now: Now) {
+        if self.has_current_users(now) && self.member.get_mut().verification.on_verified() {
             for session in self.sessions.iter_mut() {
                 session.set_closed(gate::VERIFIED, false);
             }
@@ -226,17 +223,17 @@ impl Node {
 
     /// Runs the requests that have waited for that, or for too long.
     #[inline]
-    pub(crate) fn run_verified(&mut self, now: Now, out: &mut Out) {
-        let deadline = self.verification.deadline();
+    pub(super) fn run_verified(&mut self, now: Now, out: &mut Out) {
+        let deadline = self.member.get().verification.deadline();
         if deadline.is_some_and(|deadline| deadline <= now.mono || self.trusts_users(now)) {
-            for held in self.verification.take_waiting() {
+            for held in self.member.get_mut().verification.take_waiting() {
                 self.run_held(&held, Awaited::Verification, now, out);
             }
         }
     }
 
     /// Postpones or rejects a request that this member may not run now. Returns whether it did.
-    pub(super) fn hold_for_deployment(
+    pub(crate) fn hold_for_deployment(
         &mut self,
         spec: &'static Command,
         session: &mut Session,
@@ -249,11 +246,11 @@ impl Node {
             .is_some_and(|user| !self.trusts_users(now) && !is_own_user(&self.config, user));
         if (is_doubted || is_early_login)
             && self.scripting.paused().is_none()
-            && self.verification.may_wait(now.mono)
+            && self.member.get_mut().verification.may_wait(now.mono)
         {
             let held = self.keep(spec, session, call, Awaited::Verification);
-            self.verification.postpone(held);
-            self.manager.wake();
+            self.member.get_mut().verification.postpone(held);
+            self.member.wake_manager();
             return true;
         }
         let error = if is_doubted && self.refuses_unverified(session, spec, args) {
@@ -269,58 +266,5 @@ impl Node {
         };
         self.refuse(session, call, &CommandRejection::Error(error.into()), cx);
         true
-    }
-}
-
-/// SCAN in the order of the slots.
-impl Node {
-    /// The cursor of a SCAN that visits the slots in order, if the request is one.
-    pub(super) fn slot_cursor<'a>(&self, spec: &Command, args: &[&'a [u8]]) -> Option<&'a [u8]> {
-        let is_scan = spec.id == CommandId::Scan && self.clustering.is_some();
-        args.get(1).filter(|_| is_scan)?.strip_prefix(SLOT_CURSOR)
-    }
-
-    /// The last slot of the run that begins with the cursor's, and of which this node has all keys.
-    ///
-    /// # Errors
-    /// The redirect to the slot's owner, or a transient error.
-    pub(super) fn last_scanned_slot(
-        &self,
-        cursor: &[u8],
-        session: &Session,
-    ) -> Result<u16, CommandRejection> {
-        let cursor = wire::number::parse_u64(cursor).zip(self.clustering.as_ref());
-        let invalid = || CommandRejection::Error("ERR invalid cursor".into());
-        let (cursor, clustering) = cursor.ok_or_else(invalid)?;
-        let first = (cursor % SLOTS as u64) as u16;
-        let is_whole = |slot: &u16| {
-            clustering.topology().is_some_and(|topology| topology.is_mine(*slot))
-                && !self.data.keyspace.is_hidden(*slot)
-                && !self.slot_pause.is_closed(*slot)
-                && !clustering.is_open(*slot)
-        };
-        let last = (first..SLOTS as u16).take_while(is_whole).last();
-        last.ok_or_else(|| clustering.closed_slot(first, session, &self.config.cluster).into())
-    }
-
-    /// Runs such a SCAN up to that slot.
-    pub(super) fn scan_slots(
-        &mut self,
-        (spec, cursor, last): (&'static Command, &[u8], u16),
-        session: &mut Session,
-        call: &Call<'_>,
-        cx: &mut RequestContext<'_>,
-    ) {
-        let mut args = call.request.args.to_vec();
-        args[1] = cursor;
-        let request = Request { args: &args, ..call.request };
-        self.data.counters.last_scanned_slot = Some(last);
-        self.run_observed(
-            spec,
-            session,
-            &Call { spec: Some(spec), request, slot: 0, raw: &[] },
-            cx,
-        );
-        self.data.counters.last_scanned_slot = None;
     }
 }

@@ -1,12 +1,6 @@
 //! Lossless mode in each event-loop iteration: advances the protocol, and releases replies.
 
-mod generation;
-mod links;
-mod replica;
-mod requests;
-mod roles;
-mod situation;
-
+use super::Member;
 use crate::clustering::ClusterState;
 use crate::node::Node;
 use crate::request::{Call, RequestContext};
@@ -38,20 +32,24 @@ impl Node {
 
     /// Why lossless mode has stopped this primary's writes, if it has.
     pub(crate) fn lossless_outage(&self, now: Instant) -> Option<String> {
-        if self.lossless.has_timed_out() { self.lossless_reason(now) } else { None }
+        if self.member.has_timed_out() { self.lossless_reason(now) } else { None }
     }
 
     fn lossless_reason(&self, now: Instant) -> Option<String> {
-        let (_, reason) = self.lossless.state(&self.lossless_context(now));
+        if self.member.is_absent() {
+            return None;
+        }
+        let (_, reason) = self.member.get().lossless.state(&self.lossless_context(now));
         reason
     }
 
     /// `min-replicas-to-write`, which `min-replicas-max-lag 0` disables. A deployment's default
     /// does not stop the clients of an adopted primary while its first replica syncs.
     pub(crate) fn min_replicas(&self) -> usize {
-        let record = self.lossless.protocol().record();
+        let record = self.member.record();
         let awaits_first_replica = !self.is_member()
-            || self.member.is_adopted() && record.is_none_or(Record::has_only_had_founder);
+            || self.member.get().profile.is_adopted()
+                && record.is_none_or(Record::has_only_had_founder);
         if self.config.repl.max_lag == 0 || awaits_first_replica && self.has_default_min_replicas()
         {
             0
@@ -63,7 +61,7 @@ impl Node {
     /// The number of replicas without which a write gets NOREPLICAS. A server of a deployment that
     /// is not serving has a more useful error for the client.
     pub(crate) fn replicas_to_admit_writes(&self) -> usize {
-        let is_serving = self.is_member() && self.lossless.is_serving();
+        let is_serving = self.is_member() && self.member.is_serving();
         if is_serving || !self.has_default_min_replicas() { self.min_replicas() } else { 0 }
     }
 
@@ -73,7 +71,7 @@ impl Node {
         self.replica_links.lacks_replicas()
             && self.clustering.is_some()
             && self.has_default_min_replicas()
-            && self.retirements.expects_failover(self.turn_began)
+            && self.member.get().retirements.expects_failover(self.turn_began)
     }
 
     fn has_default_min_replicas(&self) -> bool {
@@ -91,12 +89,12 @@ impl Node {
         start: usize,
         cx: &mut RequestContext<'_>,
     ) {
-        let batch = if self.held.is_waiting() {
-            self.held.recent().batch_read(spec, &call.request, &self.data.keyspace)
+        let batch = if self.member.get().held.is_waiting() {
+            self.member.get().held.recent().batch_read(spec, &call.request, &self.data.keyspace)
         } else {
             0
         };
-        if self.held.record_read(batch, session) || self.data.block.is_some() {
+        if self.member.get_mut().held.record_read(batch, session) || self.data.block.is_some() {
             return;
         }
         // A transaction or script has more replies, or writes, which cannot be taken back.
@@ -114,29 +112,38 @@ impl Node {
     /// Advances the protocol if that is due.
     #[inline]
     pub(crate) fn advance_lossless(&mut self, now: Now, out: &mut Out) {
-        if self.lossless.deadline().is_some_and(|due| due <= now.mono) {
+        let due = self.member.member.as_ref().and_then(|member| member.lossless.deadline());
+        if due.is_some_and(|due| due <= now.mono) {
             self.run_protocol(now, out);
         }
     }
 
     #[cold]
     fn run_protocol(&mut self, now: Now, out: &mut Out) {
-        self.lossless.set_identity(self.identity());
-        self.lossless.search_at(self.witness_candidates());
-        if self.lossless.is_loading() {
-            return self.lossless.announce_loading(self.files.damage().is_some(), now.mono, out);
+        let identity = self.identity();
+        self.member.get_mut().lossless.set_identity(identity);
+        let candidates = self.witness_candidates();
+        self.member.get_mut().lossless.search_at(candidates);
+        if self.member.get().lossless.is_loading() {
+            return self.member.get_mut().lossless.announce_loading(
+                self.files.damage().is_some(),
+                now.mono,
+                out,
+            );
         }
-        self.lossless.allow_takeover(self.has_witness_failover() && !self.is_exiting());
+        let may_take_over = self.has_witness_failover() && !self.is_exiting();
+        self.member.get_mut().lossless.allow_takeover(may_take_over);
+        let memory_use = self.memory_use();
         let cluster = self.clustering.as_ref().and_then(ClusterState::topology);
-        self.lossless.list_replicas(
+        self.member.get_mut().lossless.list_replicas(
             &self.replica_links,
             &self.sessions,
             cluster.map(AsRef::as_ref),
-            self.memory_use(),
+            memory_use,
         );
         // A yielded script must end under the role with which it began.
-        if self.scripting.paused().is_some() && self.lossless.tenure().is_none() {
-            self.lossless.postpone(now.mono);
+        if self.scripting.paused().is_some() && !self.member.is_elected() {
+            self.member.get_mut().lossless.postpone(now.mono);
         } else {
             self.take_step(now, out);
         }
@@ -144,16 +151,17 @@ impl Node {
         if self.role.is_primary() && !self.pause.stops_stream() {
             self.end_write_group();
             let replicas = self.replica_links.replicas();
-            self.lossless.announce_record(replicas, &mut self.stream, now.mono);
+            self.member.get_mut().lossless.announce_record(replicas, &mut self.stream, now.mono);
             // A script's transaction may be open in the replication stream.
             if self.has_witness_failover() && self.scripting.paused().is_none() {
-                self.lossless.request_replacement(&mut self.stream, now.mono);
+                self.member.get_mut().lossless.request_replacement(&mut self.stream, now.mono);
             }
         }
         let needs_lease = self.needs_witness_lease() && !self.is_loading();
-        self.lossless.time_missing_lease(needs_lease, now.mono);
+        self.member.get_mut().lossless.time_missing_lease(needs_lease, now.mono);
         self.log_lossless_changes(now.mono, out);
-        self.lossless.flush(self.aof_ids(), now.mono, out);
+        let aof_ids = self.aof_ids();
+        self.member.get_mut().lossless.flush(aof_ids, now.mono, out);
         self.on_state_saved(now, out);
         self.on_shard_change(now, out);
         self.report_standing(out);
@@ -171,9 +179,10 @@ impl Node {
         }
         self.check_primary_shard(now, out);
         self.resync_if_tainted(now, out);
-        self.lossless.check_origin(self.primary_link.is_up(), now.mono, out);
-        let was_leading = self.lossless.tenure().is_some();
-        if let Some(event) = self.lossless.advance(&self.situation(now), now.mono) {
+        self.member.get_mut().lossless.check_origin(self.primary_link.is_up(), now.mono, out);
+        let was_leading = self.member.is_elected();
+        let situation = self.situation(now);
+        if let Some(event) = self.member.get_mut().lossless.advance(&situation, now.mono) {
             self.on_lossless_event(event, was_leading, now, out);
         }
         self.check_requests(now, out);
@@ -184,9 +193,9 @@ impl Node {
     /// Keeps the directives in line with the record, so that CONFIG REWRITE saves them.
     fn follow_record(&mut self, now: Now, out: &mut Out) {
         self.show_mode();
-        let Some(record) = self.lossless.protocol().record() else {
+        let Some(record) = self.member.record() else {
             // An earlier restart record would make the data of a lost shard look unrelated.
-            if self.lossless.protocol().is_founding() && self.recovery.keep_record() {
+            if self.member.get().lossless.protocol().is_founding() && self.recovery.keep_record() {
                 self.update_record(now, out);
             }
             return;
@@ -208,24 +217,27 @@ impl Node {
     }
 
     fn log_lossless_changes(&mut self, now: Instant, out: &mut Out) {
-        let is_stalled = self.lossless.is_serving() && self.disk(now).is_blocking();
-        let is_failing = self.lossless.has_timed_out() || self.held.is_stuck() || is_stalled;
+        let is_stalled = self.member.is_serving() && self.disk(now).is_blocking();
+        let is_failing =
+            self.member.has_timed_out() || self.member.get().held.is_stuck() || is_stalled;
         // A spare rejects writes by design, and a superseded server has logged why it does.
         let is_expected =
             matches!(self.requirement(), Requirement::Placement | Requirement::Operator);
         let problem = if is_failing && !is_expected { self.lossless_reason(now) } else { None };
         if !self.is_superseded() {
-            self.lossless.log_changes(problem, out);
+            self.member.get_mut().lossless.log_changes(problem, out);
         }
     }
 
     /// Tells the Sentinels, the lease keeper and the control plane what has changed for them.
     fn report_standing(&mut self, out: &mut Out) {
-        let has_new_standing = self.lossless.take_standing_change();
+        let has_new_standing = self.member.get_mut().lossless.take_standing_change();
         if has_new_standing {
             self.notify_sentinels(STANDING_NOTICE);
         }
-        let has_new_lease = self.lossless.instruct_keeper(&self.config, out);
+        let keeper = self.member.setup.keeper;
+        let has_new_lease =
+            self.member.get_mut().lossless.instruct_keeper(keeper, &self.config, out);
         if let Some(clustering) = &mut self.clustering
             && (has_new_lease || has_new_standing)
         {
@@ -239,53 +251,57 @@ impl Node {
     /// Commits what all copies have acknowledged, and releases the replies that wait for it.
     #[inline]
     pub(crate) fn release_replies(&mut self, now: Now, out: &mut Out) {
-        if self.held.is_on() {
+        if self.member.held().is_some() {
             self.commit_batches(now, out);
-        } else if self.lossless.is_enrolled() {
-            self.lossless.acknowledge(&self.situation(now));
+        } else if self.member.is_enrolled() {
+            let situation = self.situation(now);
+            self.member.get_mut().lossless.acknowledge(&situation);
         }
     }
 
     fn commit_batches(&mut self, now: Now, out: &mut Out) {
-        if !self.lossless.covers(now.mono) {
-            self.lossless.check_lease(now.mono);
+        if !self.member.get().lossless.covers(now.mono) {
+            self.member.get_mut().lossless.check_lease(now.mono);
         }
-        self.held.close_batch(self.stream.end(), self.lossless.covers(now.mono), now.mono, out);
+        let has_lease = self.member.get().lossless.covers(now.mono);
+        self.member.get_mut().held.close_batch(self.stream.end(), has_lease, now.mono, out);
         if self.role.is_replicating() {
             self.disconnect_held("this node is no longer the primary", out);
-            return self.held.end(&mut self.sessions, out);
+            return self.member.get_mut().held.end(&mut self.sessions, out);
         }
         // A pause may be for a failover, whose candidate waits for this node to give up its lease.
-        if !self.held.is_waiting() && !self.pause.stops_stream() {
+        if !self.member.get().held.is_waiting() && !self.pause.stops_stream() {
             return;
         }
-        self.lossless.read_acknowledgements(self.replica_links.replicas());
-        self.lossless.commit(&self.situation(now), now.mono);
-        if let Some(tenure) = self.lossless.tenure().filter(|_| self.lossless.is_serving()) {
-            let may_write = tenure.may_write(self.min_replicas());
-            self.held.release(tenure.committed(), may_write, out);
+        self.member.get_mut().lossless.read_acknowledgements(self.replica_links.replicas());
+        let situation = self.situation(now);
+        self.member.get_mut().lossless.commit(&situation, now.mono);
+        let min_replicas = self.min_replicas();
+        let Member { lossless, held, .. } = self.member.get_mut();
+        if let Some(tenure) = lossless.tenure().filter(|_| lossless.is_serving()) {
+            held.release(tenure.committed(), tenure.may_write(min_replicas), out);
         }
-        self.held.update(&mut self.sessions, now.mono, out);
+        held.update(&mut self.sessions, now.mono, out);
         if let Some(clustering) = &mut self.clustering {
             clustering.release_messages(out);
         }
     }
 
     /// Disconnects the clients whose replies have been held for `repl-timeout`. Called from cron.
-    pub(crate) fn time_out_held_replies(&mut self, now: Now, out: &mut Out) {
-        if self.held.wait(now.mono) > Span::secs(self.config.repl_timeout) {
+    pub(super) fn time_out_held_replies(&mut self, now: Now, out: &mut Out) {
+        if self.member.get().held.wait(now.mono) > Span::secs(self.config.repl_timeout) {
             self.disconnect_held("their writes were not committed within repl-timeout", out);
         }
     }
 
-    pub(crate) fn disconnect_held(&mut self, why: &str, out: &mut Out) {
+    pub(super) fn disconnect_held(&mut self, why: &str, out: &mut Out) {
         if let Some(clustering) = &mut self.clustering {
             clustering.discard_held_messages();
         }
-        if !self.held.is_waiting() {
+        if !self.member.get().held.is_waiting() {
             return;
         }
-        let count = self.held.disconnect(&mut self.sessions, out);
+        let count = self.member.get().held.disconnect(&mut self.sessions, out);
         if count > 0 {
             let text = format_args!("Disconnecting {count} clients without their replies: {why}");
             out.log(Level::Warning, text);
@@ -300,15 +316,16 @@ impl Node {
         if !self.clustering.as_ref()?.awaits_commit() {
             return Some(InSyncSet { committed: None, has_replicas: false });
         }
-        self.lossless.read_acknowledgements(self.replica_links.replicas());
-        self.lossless.commit(&self.situation(now), now.mono);
-        if self.lossless.tenure().is_some_and(Tenure::has_reserve)
-            && let Some(tenure) = self.lossless.tenure_mut()
+        self.member.get_mut().lossless.read_acknowledgements(self.replica_links.replicas());
+        let situation = self.situation(now);
+        self.member.get_mut().lossless.commit(&situation, now.mono);
+        if self.member.get().lossless.tenure().is_some_and(Tenure::has_reserve)
+            && let Some(tenure) = self.member.get_mut().lossless.tenure_mut()
         {
             tenure.drop_reserve();
         }
-        let tenure = self.lossless.tenure();
-        let tenure = tenure.filter(|tenure| self.lossless.is_serving() && !tenure.has_reserve());
+        let tenure = self.member.get().lossless.tenure();
+        let tenure = tenure.filter(|tenure| self.member.is_serving() && !tenure.has_reserve());
         let has_replicas = tenure.is_some_and(|tenure| tenure.replicas_in_sync() > 0);
         Some(InSyncSet { committed: tenure.and_then(Tenure::committed), has_replicas })
     }

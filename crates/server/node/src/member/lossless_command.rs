@@ -23,7 +23,7 @@ const NO_WITNESS: &str = "ERR Only a server of a deployment can be a witness. Gi
 
 impl Node {
     /// REPLCONF WITNESS.
-    pub(super) fn witness_request(
+    pub(crate) fn witness_request(
         &mut self,
         args: &[&[u8]],
         session: &mut Session,
@@ -33,10 +33,10 @@ impl Node {
             let error = "ERR Command not allowed inside a transaction";
             return Reply::new(cx.buffer, session.protocol).error(error);
         }
-        if !self.lossless.mode().is_declared() {
+        if !self.member.mode().is_declared() {
             return Reply::new(cx.buffer, session.protocol).error(NO_WITNESS);
         }
-        if self.lossless.mode().supersession() == Some(Supersession::Duplicate) {
+        if self.member.mode().supersession() == Some(Supersession::Duplicate) {
             let error = format!("ERR {}", supersession_reason(Supersession::Duplicate));
             return Reply::new(cx.buffer, session.protocol).error(&error);
         }
@@ -49,14 +49,19 @@ impl Node {
         } else {
             Access::Read
         };
-        match self.witness.request((session.conn, access), args, cx.now.mono, cx.out) {
+        match self.member.get_mut().witness.request(
+            (session.conn, access),
+            args,
+            cx.now.mono,
+            cx.out,
+        ) {
             Some(reply) => cx.buffer.extend_from_slice(reply.as_bytes()),
             None => session.waiting.begin(Awaited::WitnessFile),
         }
     }
 
     /// `LOSSLESS TAKEOVER [FORCE]`.
-    pub(super) fn lossless_takeover(
+    pub(crate) fn lossless_takeover(
         &mut self,
         args: &[&[u8]],
         session: &mut Session,
@@ -71,7 +76,7 @@ impl Node {
             [_, _, word] if word.eq_ignore_ascii_case(b"force") => true,
             _ => return reply.error("ERR syntax error"),
         };
-        if !self.lossless.mode().is_lossless() {
+        if !self.member.mode().is_lossless() {
             return reply.error("ERR This node is not in lossless mode");
         }
         if !self.role.is_replica() && self.may(Operation::Serve) {
@@ -79,13 +84,13 @@ impl Node {
         }
         let text = "LOSSLESS TAKEOVER: this node's data is to replace that of all other copies";
         cx.out.log(Level::Warning, format_args!("{text}"));
-        self.lossless.stand(Motive::Takeover { is_forced }, cx.now.mono);
+        self.member.get_mut().lossless.stand(Motive::Takeover { is_forced }, cx.now.mono);
         self.await_witnesses(Goal::Promotion(FailoverCause::LosslessTakeover), session, cx);
     }
 
     /// `LOSSLESS RECOVER generation [KEEP | FOLLOW record] [GIVEUP node-id ...]`. Replies with the
     /// shard's record once the change is saved.
-    pub(super) fn lossless_recover(
+    pub(crate) fn lossless_recover(
         &mut self,
         words: &[&[u8]],
         session: &mut Session,
@@ -102,10 +107,10 @@ impl Node {
         let Some(mut order) = parse_generation_order(words, local_address) else {
             return reply.error("ERR syntax error");
         };
-        if !self.lossless.mode().is_declared() {
+        if !self.member.mode().is_declared() {
             return reply.error("ERR This server has no deployment-name");
         }
-        if let Err(why) = self.lossless.check_order(&order) {
+        if let Err(why) = self.member.get().lossless.check_order(&order) {
             return reply.error(&format!("ERR Cannot enter the generation: {why}"));
         }
         if let Some(clustering) = &self.clustering {
@@ -117,16 +122,23 @@ impl Node {
         session.modes.is_observer = true;
         session.waiting.begin(Awaited::Witnesses);
         let goal = Goal::Generation(Box::new(order));
-        self.lossless.add_request(session.conn, goal, Answer::Record, cx.now.mono);
+        self.member.get_mut().lossless.add_request(session.conn, goal, Answer::Record, cx.now.mono);
     }
 
     /// LOSSLESS FORGET.
-    pub(super) fn lossless_forget(&mut self, session: &Session, cx: &mut RequestContext<'_>) {
+    pub(crate) fn lossless_forget(&mut self, session: &Session, cx: &mut RequestContext<'_>) {
+        if self.member.is_absent() {
+            return Reply::new(cx.buffer, session.protocol).ok();
+        }
         self.disconnect_held("LOSSLESS FORGET", cx.out);
-        let record = self.lossless.protocol().record().cloned();
+        let record = self.member.record().cloned();
         self.leave_deployment();
-        self.lossless.renew_id();
-        self.lossless.upstream_mut().decline(record.filter(|_| self.primary_link.is_up()));
+        self.member.get_mut().lossless.renew_id();
+        self.member
+            .get_mut()
+            .lossless
+            .upstream_mut()
+            .decline(record.filter(|_| self.primary_link.is_up()));
         self.end_lossless(cx.now, cx.out);
         self.primary_link.retry_now(cx.now.mono);
         Reply::new(cx.buffer, session.protocol).ok();
@@ -134,13 +146,13 @@ impl Node {
 
     /// Keeps CLUSTER SETSLOT from giving a slot to a primary that could not serve it. Returns
     /// whether the command has been rejected, or waits until the shard is founded.
-    pub(super) fn guard_new_slot(
+    pub(crate) fn guard_new_slot(
         &mut self,
         args: &[&[u8]],
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) -> bool {
-        if !self.lossless.mode().is_lossless() || self.role.is_replica() {
+        if !self.member.mode().is_lossless() || self.role.is_replica() {
             return false;
         }
         if let Some(reason) = self.lossless_outage(cx.now.mono) {
@@ -148,14 +160,14 @@ impl Node {
             Reply::new(cx.buffer, session.protocol).error(&error);
             return true;
         }
-        if self.lossless.is_enrolled() {
+        if self.member.is_enrolled() {
             return false;
         }
         let mut requests = Requests::default();
         requests.push(command::get(CommandId::ClusterSetslot), args, &[]);
         let answer = Answer::Run(DelayedRequest { conn: session.conn, requests, waited: None });
-        self.lossless.stand(Motive::Vacancy, cx.now.mono);
-        self.lossless.add_request(session.conn, Goal::Shard, answer, cx.now.mono);
+        self.member.get_mut().lossless.stand(Motive::Vacancy, cx.now.mono);
+        self.member.get_mut().lossless.add_request(session.conn, Goal::Shard, answer, cx.now.mono);
         session.waiting.begin(Awaited::Witnesses);
         true
     }
@@ -173,31 +185,57 @@ impl Node {
             answer = Answer::None;
         }
         session.waiting.begin(Awaited::Witnesses);
-        self.lossless.add_request(session.conn, goal, answer, cx.now.mono);
+        self.member.get_mut().lossless.add_request(session.conn, goal, answer, cx.now.mono);
     }
 
     /// Whether this is a replica that only the witnesses can promote.
     pub(crate) fn needs_election(&self) -> bool {
-        self.role.is_replica() && self.lossless.mode().is_lossless()
+        self.role.is_replica() && self.member.mode().is_lossless()
+    }
+
+    /// PSYNC FAILOVER on such a replica.
+    ///
+    /// # Errors
+    /// Why the primary has to keep its role.
+    pub(crate) fn stand_for_failover(
+        &mut self,
+        args: &[&[u8]],
+        session: &mut Session,
+        cx: &mut RequestContext<'_>,
+    ) -> Result<(), &'static str> {
+        // A primary returns its role by itself, and must keep it if this node could not serve.
+        if self.member.cannot_save_state() || self.files.aof().write_error().is_some() {
+            return Err("ERR PSYNC FAILOVER refused: this node cannot write its files.");
+        }
+        // The PSYNC runs again when the witnesses have elected this node.
+        let mut requests = Requests::default();
+        requests.push(command::get(CommandId::Psync), &args[..3], &[]);
+        let answer = Answer::Run(DelayedRequest { conn: session.conn, requests, waited: None });
+        let goal = Goal::Promotion(FailoverCause::Manual);
+        self.member.get_mut().lossless.stand(Motive::Requested, cx.now.mono);
+        self.member.get_mut().lossless.add_request(session.conn, goal, answer, cx.now.mono);
+        session.waiting.begin(Awaited::Witnesses);
+        Ok(())
     }
 
     /// REPLICAOF NO ONE on such a replica.
-    pub(super) fn request_election(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
-        let is_out = self.lossless.is_enrolled() && !self.lossless.is_in_sync();
-        let is_tainted = self.lossless.is_enrolled() && self.lossless.is_tainted();
+    pub(crate) fn request_election(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
+        let is_out = self.member.is_enrolled() && !self.member.is_in_sync();
+        let is_tainted = self.member.is_enrolled() && self.member.get().lossless.is_tainted();
         let is_transaction = session.transaction.running.is_some();
         let is_sentinel = is_transaction && session.label.name.starts_with("sentinel-");
-        let is_served = self.primary_link.is_up() && !self.lossless.protocol().is_vacant();
+        let is_served =
+            self.primary_link.is_up() && !self.member.get().lossless.protocol().is_vacant();
         let mut reply = Reply::new(cx.buffer, session.protocol);
         // Only the witnesses know for sure, but a transaction cannot wait for them.
         if is_out && is_transaction || is_tainted {
             return reply.error(NOT_IN_SYNC);
-        } else if is_served && is_transaction && !is_sentinel && self.lossless.is_enrolled() {
+        } else if is_served && is_transaction && !is_sentinel && self.member.is_enrolled() {
             return reply
                 .error(&format!("ERR Cannot promote this node: {}", Failure::PrimaryServing));
         }
         let motive = if is_sentinel { Motive::Requested } else { Motive::Operator };
-        self.lossless.stand(motive, cx.now.mono);
+        self.member.get_mut().lossless.stand(motive, cx.now.mono);
         self.await_witnesses(Goal::Promotion(FailoverCause::Replicaof), session, cx);
     }
 }

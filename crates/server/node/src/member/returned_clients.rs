@@ -4,9 +4,9 @@
 //! replies are committed and their next requests have not run. The proxy then needs only their
 //! state to continue them on the new primary.
 
+use super::users::credentials;
 use crate::delayed_request::DelayedRequest;
 use crate::node::Node;
-use crate::request::credentials;
 use connector::ReturnedClient;
 use machine::{ConnId, Now, Out};
 use session::{Awaited, Modes, Requests, Session};
@@ -23,11 +23,14 @@ impl Node {
     /// Keeps the credentials with which a client of the proxy port has got its user. If they are
     /// unknown, the client must not be returned, because it would continue as another user.
     pub(crate) fn keep_login(&mut self, id: CommandId, args: &[&[u8]], session: &mut Session) {
+        if self.member.is_absent() {
+            return;
+        }
         match credentials(id, args) {
             _ if !self.is_proxy_client(&session.peer) => {}
             Some([user, password]) if user == session.user().name() => {
                 let request = encoded::<[u8]>(&[b"AUTH", user, password]);
-                self.proxy_route.keep_login(session.conn, request);
+                self.member.get_mut().proxy_route.keep_login(session.conn, request);
             }
             None if id == CommandId::Hello => {}
             _ => session.modes.must_stay = true,
@@ -59,7 +62,7 @@ impl Node {
             if session.waiting.is_on() && unanswered.is_none() {
                 continue;
             }
-            let login = self.proxy_route.take_login(conn);
+            let login = self.member.get_mut().proxy_route.take_login(conn);
             let client = ReturnedClient {
                 answered: login
                     .into_iter()
@@ -70,7 +73,7 @@ impl Node {
                 waited: now.mono.since(session.activity.active),
             };
             session.waiting.begin(Awaited::Proxy);
-            self.proxy_route.begin_return(conn, &client, out);
+            self.member.get_mut().proxy_route.begin_return(conn, &client, out);
         }
     }
 }

@@ -32,7 +32,7 @@ impl Node {
             )
     }
 
-    pub(super) fn sentinel_command(
+    pub(crate) fn sentinel_command(
         &mut self,
         id: Id,
         words: &[&[u8]],
@@ -43,9 +43,10 @@ impl Node {
         let mut reply = Reply::new(cx.buffer, session.protocol);
         let is_named =
             words.first().is_some_and(|name| *name == self.config.deployment.name.as_bytes());
-        let primary = self.proxy_route.primary().filter(|_| is_named || words.is_empty());
+        let primary =
+            self.member.get().proxy_route.primary().filter(|_| is_named || words.is_empty());
         match (id, primary) {
-            (Id::SentinelMyid, _) => reply.bulk(self.member.id().as_str().as_bytes()),
+            (Id::SentinelMyid, _) => reply.bulk(self.member.get().profile.id().as_str().as_bytes()),
             (Id::SentinelMasters | Id::SentinelPrimaries, _) => {
                 write_all(
                     primary.map(|primary| self.primary_fields(primary)).into_iter().collect(),
@@ -54,7 +55,8 @@ impl Node {
             }
             (Id::SentinelGetMasterAddrByName | Id::SentinelGetPrimaryAddrByName, _) => {
                 // The client then asks another server.
-                let Some(primary) = primary.filter(|_| self.proxy_route.has_target()) else {
+                let Some(primary) = primary.filter(|_| self.member.get().proxy_route.has_target())
+                else {
                     return reply.null_array();
                 };
                 reply.array(2);
@@ -73,14 +75,14 @@ impl Node {
                 write_all(others.map(describe).collect(), &mut reply);
             }
             (Id::SentinelFailover, Some(primary)) => match self.successor(|_| true) {
-                _ if self.failover.is_on() || self.proxy_route.is_handing_over() => {
+                _ if self.failover.is_on() || self.member.is_handing_over() => {
                     reply.error("INPROG Failover already in progress");
                 }
                 Some(successor) => {
                     reply.ok();
                     self.hand_over(successor, cx.now, cx.out);
                 }
-                None if self.lossless.tenure().is_some() => {
+                None if self.member.is_elected() => {
                     reply.error("NOGOODSLAVE No suitable replica to promote");
                 }
                 None => {
@@ -99,9 +101,9 @@ impl Node {
     }
 
     /// The members that answer, including this one.
-    pub(crate) fn peer_reports(&self) -> impl Iterator<Item = (&Address, &Report)> {
-        let deployment = self.lossless.membership().map(|membership| membership.deployment);
-        let reports = self.manager.reports().map(|(_, report)| report);
+    pub(super) fn peer_reports(&self) -> impl Iterator<Item = (&Address, &Report)> {
+        let deployment = self.member.membership().map(|membership| membership.deployment);
+        let reports = self.member.get().manager.reports().map(|(_, report)| report);
         let members = reports.filter(move |peer| {
             peer.deployment == deployment
                 && (deployment.is_some() || peer.name == self.config.deployment.name)
@@ -112,7 +114,8 @@ impl Node {
 
     fn primary_fields(&self, address: &Address) -> Fields {
         let own = self.peer_reports().find(|(at, _)| *at == address).map(|(_, report)| report);
-        let is_down = !self.proxy_route.has_target() || self.lossless.protocol().is_vacant();
+        let is_down = !self.member.get().proxy_route.has_target()
+            || self.member.get().lossless.protocol().is_vacant();
         let flags = if is_down { "s_down,o_down,master" } else { "master" };
         let name = self.config.deployment.name.clone();
         let mut all = fields(name, address, own.map_or("", |report| &report.run), flags);

@@ -8,15 +8,13 @@ use authority::restart::StartupData;
 use lossless::{Address, DataOffsets, Disk, Identity};
 use machine::{Instant, Now, Span};
 use replication::{Link, Replica, ReplicaState};
-use session::{Session, Topic};
-use std::net::IpAddr;
-use wire::sentinel::HELLO_CHANNEL;
+use std::fmt::Display;
 
 /// A Holdfast replica that reports no copy for this long does not support lossless mode.
 const COPY_TIMEOUT: Span = Span::secs(5);
 
 impl Node {
-    pub(crate) fn aof_ids(&self) -> AofIds {
+    pub(super) fn aof_ids(&self) -> AofIds {
         let (ids, fsynced) = (self.stream.identity(), self.files.aof().fsynced_offset());
         let previous = ids.previous.filter(|(_, end)| fsynced.is_none_or(|offset| offset <= *end));
         [Some(ids.id), previous.map(|(id, _)| id)]
@@ -45,7 +43,7 @@ impl Node {
             last_write: self.last_write_offset(),
             join_offset: clustering.map_or(0, |state| state.open_slots_offset(&self.replica_links)),
             min_replicas: self.min_replicas(),
-            has_held_replies: self.held.is_waiting()
+            has_held_replies: self.member.get().held.is_waiting()
                 || clustering.is_some_and(ClusterState::awaits_commit),
             needs_shard: self.requirement() == Requirement::Shard,
             may_found: self.may_found_shard(now.mono),
@@ -74,7 +72,7 @@ impl Node {
     fn is_invited(&self, link: &Link) -> bool {
         // A primary without slots that has lost its files does not ask the witnesses, so it cannot
         // know that it should invite its replicas.
-        let is_orphaned = self.lossless.upstream().awaits_resync()
+        let is_orphaned = self.member.get().lossless.upstream().awaits_resync()
             && self.clustering.as_ref().is_some_and(|cluster| cluster.shard_slots().is_empty());
         let may_take_over =
             self.config.repl.priority != 0 && !self.config.cluster.replica_no_failover;
@@ -88,49 +86,42 @@ impl Node {
         !self.recovery.is_undecided()
             && !self.recovery.role_check().is_on()
             && !self.recovery.expects_replicas(now)
-            && !self.lossless.is_founding_barred(now)
+            && !self.member.get().lossless.is_founding_barred(now)
             && self.clustering.as_ref().is_none_or(has_current_slots)
     }
 
     /// Whether this primary cannot be elected, so that an in-sync replica should replace it.
     /// Restored data waits for the operator instead.
     pub(crate) fn invites_replicas(&self) -> bool {
-        self.lossless.is_enrolled()
+        self.member.is_enrolled()
             && !self.is_superseded()
-            && (!self.lossless.is_in_sync() || self.lossless.is_unable_to_stand())
-            && self.lossless.protocol().electing().is_none()
+            && (!self.member.is_in_sync() || self.member.get().lossless.is_unable_to_stand())
+            && self.member.get().lossless.protocol().electing().is_none()
             && self.recovery.startup_data() != StartupData::Restored
     }
 
     /// Whether the shard's last primary has restarted with a `replicaof` from before its promotion.
     /// The servers then replicate from each other, usually without a link.
     pub(crate) fn has_outdated_role(&self) -> bool {
-        let has_no_primary = !self.primary_link.is_up() || self.lossless.protocol().is_vacant();
-        self.clustering.is_none() && has_no_primary && self.lossless.is_named_primary()
+        if self.member.is_absent() {
+            return false;
+        }
+        let has_no_primary =
+            !self.primary_link.is_up() || self.member.get().lossless.protocol().is_vacant();
+        self.clustering.is_none() && has_no_primary && self.member.get().lossless.is_named_primary()
     }
 
     /// Whether a recovery has left the shard with its primary as the only witness.
-    pub(crate) fn is_own_witness(&self) -> bool {
-        self.lossless.protocol().record().is_some_and(|record| record.witnesses().len() == 1)
-    }
-
-    pub(crate) fn is_monitored_by_sentinels(&self) -> bool {
-        self.subscriptions.subscriber_count(Topic::Channel, HELLO_CHANNEL.as_bytes()) > 0
+    pub(super) fn is_own_witness(&self) -> bool {
+        self.member.record().is_some_and(|record| record.witnesses().len() == 1)
     }
 
     /// Whether all other servers accept a primary that has stood by itself.
     pub(crate) fn has_witness_failover(&self) -> bool {
         let accepts = |cluster: &ClusterState| {
-            cluster.topology().is_some_and(|topology| topology.has_witness_failover)
+            cluster.topology().is_some_and(|topology| topology.has_only_holdfast_nodes)
         };
         self.clustering.as_ref().is_none_or(accepts)
-    }
-
-    /// The Sentinels' connections to the hello channel.
-    pub(crate) fn sentinels(&self) -> impl Iterator<Item = &Session> {
-        let subscribers = self.subscriptions.subscribers(HELLO_CHANNEL.as_bytes());
-        let sessions = subscribers.filter_map(|id| self.sessions.by_id(id));
-        sessions.filter(|session| session.label.name.starts_with("sentinel-"))
     }
 
     pub(super) fn is_exiting(&self) -> bool {
@@ -143,7 +134,7 @@ impl Node {
             Some(clustering) => Some(clustering.topology()?.me()),
             None => None,
         };
-        let surveyed = self.manager.local_ip().map(|ip| self.reachable_ip(ip));
+        let surveyed = self.member.get().manager.local_ip().map(|ip| self.reachable_ip(ip));
         let announced = [
             Some(&self.config.repl.announce_ip),
             me.map(|_| &self.config.cluster.announce.ip),
@@ -151,7 +142,8 @@ impl Node {
             me.map(|me| &me.at.ip),
         ];
         let host = announced.into_iter().flatten().find(|host| !host.is_empty()).cloned();
-        let host = host.or_else(|| Some(self.reachable_ip(self.lossless.local_ip()?)))?;
+        let host =
+            host.or_else(|| Some(self.reachable_ip(self.member.get().lossless.local_ip()?)))?;
         self.identity_at(Address::new(&host, self.config.announced_replication_port())?)
     }
 
@@ -159,30 +151,24 @@ impl Node {
     pub(super) fn identity_at(&self, address: Address) -> Option<Identity> {
         let node_id = match &self.clustering {
             Some(clustering) => Some(clustering.topology()?.me().id.as_str()),
-            None => self.lossless.membership().map(|membership| membership.node.as_str()),
+            None => self.member.membership().map(|membership| membership.node.as_str()),
         };
         Identity::new(address, node_id)
     }
 
-    /// The source address of the witness connections, unless the node does not listen on it.
-    pub(in crate::flows) fn reachable_ip(&self, source: IpAddr) -> String {
-        let bound = self.config.bind.split_whitespace().map(|word| word.trim_start_matches('-'));
-        let covers_source = |word: &str| {
-            word.ends_with('*')
-                || word.parse().is_ok_and(|ip: IpAddr| ip == source || ip.is_unspecified())
-        };
-        let is_remote = |word: &&str| !word.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-        let preferred = bound.clone().find(is_remote).or(bound.clone().next());
-        match preferred {
-            Some(host) if !bound.clone().any(covers_source) => host.into(),
-            _ => source.to_string(),
+    /// Writes the INFO fields of lossless mode.
+    pub(crate) fn lossless_fields(&self, now: Instant, line: &mut dyn FnMut(&str, &dyn Display)) {
+        if self.member.is_absent() {
+            line("lossless", &"off");
+        } else {
+            self.member.get().lossless.info(&self.lossless_context(now), line);
         }
     }
 
     /// What the INFO fields of lossless mode depend on.
-    pub(crate) fn lossless_context(&self, now: Instant) -> InfoContext<'_> {
+    pub(super) fn lossless_context(&self, now: Instant) -> InfoContext<'_> {
         InfoContext {
-            held: &self.held,
+            held: &self.member.get().held,
             is_primary: !self.role.is_replica(),
             needs_lease: matches!(self.requirement(), Requirement::Lease | Requirement::Shard),
             given_up: self.clustering.as_ref().map_or(&[], ClusterState::given_up),
@@ -201,8 +187,8 @@ impl Node {
     fn has_foreign_replica(&self, now: Instant) -> bool {
         let is_foreign = |replica: &Replica| {
             let is_server = replica.stage == ReplicaState::Online && replica.handshake.port != 0;
-            let has_had_time =
-                !replica.holdfast || self.lossless.has_announced_for(COPY_TIMEOUT, now);
+            let has_had_time = !replica.holdfast
+                || self.member.get().lossless.has_announced_for(COPY_TIMEOUT, now);
             is_server && replica.handshake.copy.is_none() && has_had_time
         };
         self.is_monitored_by_sentinels()

@@ -8,7 +8,7 @@ use machine::{Level, Now, Out};
 
 impl Node {
     /// Returns whether the shutdown waits for the reports of the other nodes.
-    pub(super) fn begin_departure(&mut self, exit: ShutdownOptions, now: Now) -> bool {
+    pub(crate) fn begin_departure(&mut self, exit: ShutdownOptions, now: Now) -> bool {
         if !exit.safe
             || exit.now
             || exit.force
@@ -18,15 +18,16 @@ impl Node {
             return false;
         }
         self.shutdown.await_departure(ShutdownOptions { safe: false, failover: true, ..exit });
-        self.manager.poll_now(now.mono);
+        self.member.get_mut().manager.poll_now(now.mono);
         true
     }
 
     /// Begins the shutdown if the reports allow it.
-    pub(crate) fn check_departure(&mut self, own: &Report, now: Now, out: &mut Out) {
-        let is_decidable = self.manager.is_surveyed() && self.scripting.paused().is_none();
+    pub(super) fn check_departure(&mut self, own: &Report, now: Now, out: &mut Out) {
+        let is_decidable =
+            self.member.get().manager.is_surveyed() && self.scripting.paused().is_none();
         let Some(exit) = self.shutdown.departure().filter(|_| is_decidable) else { return };
-        let others = self.manager.reports().map(|(_, report)| report);
+        let others = self.member.get().manager.reports().map(|(_, report)| report);
         let need = if self.clustering.is_some() {
             Need::of(own, others)
         } else {

@@ -1,6 +1,6 @@
 //! The deployment's settings: merging, applying and changing them, and the hash seed.
 
-use crate::hash_seed;
+use super::Member;
 use crate::node::Node;
 use crate::shared_settings::{Applied, Edit, UserHandover};
 use deployment::{ClusterNode, Key, Report, Settings};
@@ -21,15 +21,16 @@ impl Node {
     /// Whether a change on the client port stays on this server. An operator who repairs a server
     /// without its peers cannot wait for a majority.
     pub(crate) fn is_on_its_own(&self) -> bool {
-        self.verification.is_trusted() || self.is_own_witness()
+        !self.member.is_absent()
+            && (self.member.get().verification.is_trusted() || self.is_own_witness())
     }
 
     /// Creates the first version of the settings, with this server's hash seed.
-    pub(crate) fn begin_settings(&mut self) {
+    pub(super) fn begin_settings(&mut self) {
         if self.shared.get().hash_seed().is_none() {
             let (seed, nonce) = (self.hash_seed().to_owned(), self.random.number());
             self.shared.change(|settings| settings.begin(seed, nonce));
-            self.manager.wake();
+            self.member.wake_manager();
         }
     }
 
@@ -41,7 +42,7 @@ impl Node {
         now: Now,
     ) {
         if own.activity.is_leader && self.shared.get().hash_seed().is_none() {
-            let quorum = self.manager.quorum(own, cluster, now.mono);
+            let quorum = self.member.get().manager.quorum(own, cluster, now.mono);
             if !quorum.has_silent_member()
                 && quorum.members().all(|member| member.shared.settings == own.shared.settings)
             {
@@ -51,10 +52,10 @@ impl Node {
     }
 
     /// Takes what is later in a member's settings.
-    pub(crate) fn merge_settings(&mut self, settings: Settings) {
+    pub(super) fn merge_settings(&mut self, settings: Settings) {
         if self.is_member() && !self.is_superseded() {
             self.shared.merge(settings);
-            self.manager.wake();
+            self.member.wake_manager();
         }
     }
 
@@ -116,21 +117,23 @@ impl Node {
     /// Turns this server's users into settings if another server's files have none.
     pub(super) fn hand_over_users(&mut self, own: &mut Report, now: Now, out: &mut Out) {
         if self.shared.unshared_users(&self.config).next().is_none() {
-            self.user_handover = UserHandover::default();
+            self.member.get_mut().user_handover = UserHandover::default();
             return;
         }
-        let peers = self.manager.reports().map(|(_, peer)| peer);
-        let is_due =
-            self.user_handover.is_due(own, self.manager.announced(now.mono), peers, now.mono);
+        let Member { manager, user_handover, .. } = self.member.get_mut();
+        let peers = manager.reports().map(|(_, peer)| peer);
+        let is_due = user_handover.is_due(own, manager.announced(now.mono), peers, now.mono);
         if is_due && self.has_deployment_settings() {
             let text = "Sharing this server's users as settings, because the files of \
                         another server have none";
             out.log(Level::Notice, format_args!("{text}"));
-            self.changes
+            self.member
+                .get_mut()
+                .changes
                 .push(None, Edit::Share(self.shared.unshared_users(&self.config).collect()));
         }
-        own.shared.is_sharing_users =
-            self.user_handover.is_first_attempt() && !self.changes.is_empty();
+        own.shared.is_sharing_users = self.member.get().user_handover.is_first_attempt()
+            && !self.member.get().changes.is_empty();
     }
 
     /// Advances the changes that clients wait for.
@@ -141,17 +144,17 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        if self.changes.is_empty() {
+        if self.member.get().changes.is_empty() {
             return;
         } else if !self.is_member() || self.is_superseded() {
             return self.abandon_changes(out);
         }
         let (before, nonce) = (self.shared.get().stamp(), self.random.number());
-        let quorum = self.manager.quorum(own, cluster, now.mono);
-        let answers =
-            self.changes.advance((&mut self.shared, &self.config), &quorum, nonce, now.mono);
+        let Member { manager, changes, .. } = self.member.get_mut();
+        let quorum = manager.quorum(own, cluster, now.mono);
+        let answers = changes.advance((&mut self.shared, &self.config), &quorum, nonce, now.mono);
         if self.shared.get().stamp() != before || !answers.is_empty() {
-            self.manager.wake();
+            self.member.wake_manager();
         }
         self.answer_changes(answers, out);
     }
@@ -159,7 +162,7 @@ impl Node {
     /// Fails the pending changes, because this server is no longer a member.
     pub(super) fn abandon_changes(&mut self, out: &mut Out) {
         let why = "ERR This server has left its deployment. The change may have taken effect";
-        let answers = self.changes.fail(why, true);
+        let answers = self.member.get_mut().changes.fail(why, true);
         self.answer_changes(answers, out);
     }
 
@@ -180,39 +183,6 @@ impl Node {
             if self.sessions.get(conn).is_some_and(|session| session.closing) {
                 out.close_after_flush(conn);
             }
-        }
-    }
-}
-
-/// The hash seed.
-impl Node {
-    /// The seed that the keyspace should have.
-    fn hash_seed(&self) -> &str {
-        let configured = Some(self.config.hash_seed.as_str()).filter(|seed| !seed.is_empty());
-        configured.or(self.shared.get().hash_seed()).unwrap_or(self.member.hash_seed())
-    }
-
-    /// Whether a cursor of this server is valid on the others.
-    pub(crate) fn has_shared_hash_seed(&self) -> bool {
-        let is_shared =
-            !self.config.hash_seed.is_empty() || self.shared.get().hash_seed().is_some();
-        is_shared && self.data.keyspace.hasher() == hash_seed::hasher(self.hash_seed())
-    }
-
-    /// Gives the keyspace that seed, if nothing depends on its present one. A server with keys
-    /// takes it at its next restart or full sync.
-    pub(crate) fn follow_hash_seed(&mut self) {
-        let hasher = hash_seed::hasher(self.hash_seed());
-        if hasher != self.data.keyspace.hasher()
-            && self.data.keyspace.is_empty()
-            && !self.files.is_loading()
-            && self.primary_link.diskless_load_state().is_none()
-            && !self.is_migrating_slots()
-            && self.sessions.iter().all(|session| session.transaction.watched.is_empty())
-        {
-            self.data.keyspace.set_hasher(hasher);
-            // The last writes are known by the hashes of their keys.
-            self.held.record_change();
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Replicates the replies of the proxies' clients together with their writes, and ends their
 //! connections. See docs/internals/exactly-once.md.
 
+use super::resumable::retire;
 use crate::node::Node;
 use crate::reply_table::Record;
-use crate::request::retire;
 use machine::{CloseReason, Instant, Now, Out};
 use session::Session;
 
@@ -15,7 +15,7 @@ impl Node {
         if self.stream.has_open_group() {
             // A successor that has the reply to PUBLISH must have its message too.
             self.stream.emit_messages();
-            self.reply_table.write_note(|part| self.stream.append_raw(part));
+            self.member.get_mut().reply_table.write_note(|part| self.stream.append_raw(part));
             self.stream.end_group();
         }
     }
@@ -23,10 +23,17 @@ impl Node {
     /// At the end of an event-loop iteration. A replica that has come online gets all logs.
     #[inline]
     pub(crate) fn replicate_replies(&mut self) {
+        if self.member.is_absent() {
+            return;
+        }
         if self.role.is_primary()
-            && !self.lossless.awaits_first_term()
+            && !self.member.awaits_first_term()
             && (!self.pause.stops_stream() || self.pause.is_for_lease())
-            && self.reply_table.share_after_join(self.replica_links.replicas().joins())
+            && self
+                .member
+                .get_mut()
+                .reply_table
+                .share_after_join(self.replica_links.replicas().joins())
         {
             self.stream.begin_group();
         }
@@ -35,8 +42,11 @@ impl Node {
 
     /// This server has become the primary. The logs of its earlier term count as closed, so their
     /// connections must not write again. Only those of a cluster's proxy outlast a demotion.
-    pub(super) fn end_earlier_logs(&mut self, now: Instant, out: &mut Out) {
-        self.reply_table.close_all(now);
+    pub(crate) fn end_earlier_logs(&mut self, now: Instant, out: &mut Out) {
+        if self.member.is_absent() {
+            return;
+        }
+        self.member.get_mut().reply_table.close_all(now);
         for session in self.sessions.iter_mut() {
             if session.recorder().is_some() {
                 retire(session);
@@ -45,7 +55,7 @@ impl Node {
         }
     }
 
-    pub(super) fn on_resumable_closed(
+    pub(crate) fn on_resumable_closed(
         &mut self,
         session: &Session,
         why: CloseReason,
@@ -53,17 +63,17 @@ impl Node {
     ) {
         let Some(resumable) = &session.resumable else { return };
         if why == CloseReason::Local && !resumable.is_retired {
-            self.retirements.on_disconnected(session.id, now);
+            self.member.get_mut().retirements.on_disconnected(session.id, now);
         }
         if let Some(recorder) = resumable.recorder.as_ref().filter(|_| self.role.is_primary()) {
-            self.reply_table.record(Record::Close { id: recorder.id }, now);
+            self.member.get_mut().reply_table.record(Record::Close { id: recorder.id }, now);
         }
     }
 
     /// Called from cron.
-    pub(crate) fn tick_reply_logs(&mut self, now: Now) {
-        self.reply_table.expire(now.mono);
+    pub(super) fn tick_reply_logs(&mut self, now: Now) {
+        self.member.get_mut().reply_table.expire(now.mono);
         let has_outage = self.role.is_primary() && self.rejects_data_commands(now);
-        self.retirements.tick(has_outage, now.mono);
+        self.member.get_mut().retirements.tick(has_outage, now.mono);
     }
 }

@@ -5,7 +5,7 @@ use crate::lossless_mode::LosslessMode;
 use crate::node::Node;
 use crate::recovery::Purpose;
 use authority::mode::ModeChange;
-use lossless::{Address, Record};
+use lossless::{Address, Record, ReplacementRequest};
 use machine::{Level, Now, Out};
 use replication::{Link, Target};
 
@@ -13,44 +13,51 @@ use replication::{Link, Target};
 impl Node {
     /// This node is about to replicate from `target`, whose node ID is `node_id` in a cluster.
     pub(crate) fn follow_in_lossless(&mut self, target: &Target, node_id: Option<&str>) {
-        let address = Address::new(&target.host, target.port).map(|address| address.to_string());
-        let name = node_id.map(String::from).or(address).unwrap_or_default();
+        if self.member.is_absent() || node_id == Some(self.member.get().lossless.upstream().name())
+        {
+            return;
+        }
         let was_primary = self.has_served_as_primary();
-        if was_primary && self.lossless.is_enrolled() {
+        if was_primary && self.member.is_enrolled() {
             self.break_watches();
         }
         // In a cluster, a primary leaves for another shard when it has no slots left.
-        let tenure = self.lossless.tenure().filter(|_| self.clustering.is_some());
+        let tenure = self.member.get().lossless.tenure().filter(|_| self.clustering.is_some());
         let is_leaving = tenure.zip(node_id).is_some_and(|(tenure, id)| !tenure.names(id));
-        match self.lossless.tenure_mut() {
+        match self.member.get_mut().lossless.tenure_mut() {
             Some(tenure) if is_leaving => tenure.disable(),
-            _ => self.lossless.step_down(),
+            _ => self.member.get_mut().lossless.step_down(),
         }
-        self.lossless.stop_announcing();
-        self.lossless.upstream_mut().follow(name, is_leaving);
+        self.member.get_mut().lossless.stop_announcing();
+        self.member
+            .get_mut()
+            .lossless
+            .upstream_mut()
+            .follow(primary_name(target, node_id), is_leaving);
     }
 
     /// The link is up: takes the record that the primary has sent in the handshake.
-    pub(crate) fn on_synced(&mut self, out: &mut Out) {
-        self.adopt_group(out);
-        self.stream.forget_own_writes();
-        self.rescue.set_demoted(false);
-        self.reply_table.close_all(self.turn_began);
-        self.lossless.upstream_mut().take_declined();
-        self.reconcile();
+    pub(crate) fn take_handshake_record(&mut self, out: &mut Out) {
+        if self.member.is_absent() {
+            return;
+        }
+        self.member.get_mut().reply_table.close_all(self.turn_began);
+        self.member.get_mut().lossless.upstream_mut().take_declined();
         let Some(link) = self.primary_link.link().filter(|_| !self.role.is_copying()) else {
             return;
         };
         match primary_record(link) {
             Some(record) => self.take_record(record, out),
-            None if self.lossless.is_enrolled() => self.lossless.upstream_mut().on_missing_record(),
+            None if self.member.is_enrolled() => {
+                self.member.get_mut().lossless.upstream_mut().on_missing_record()
+            }
             None => {}
         }
     }
 
     fn take_record(&mut self, record: Record, out: &mut Out) {
         if self.accepts_generation_of(&record, out) {
-            self.lossless.offer(record);
+            self.member.get_mut().lossless.offer(record);
         }
     }
 
@@ -59,33 +66,45 @@ impl Node {
         let note = LosslessMode::parse_note(text).filter(|_| !self.role.is_copying());
         let Some(record) = note else { return };
         match record {
-            Some(record) => self.take_record(record, out),
-            None if self.lossless.is_enrolled() => {
-                self.lossless.forget();
+            Some(record) => {
+                // Even a replica outside the deployment has to know that it must not be promoted.
+                self.ensure_member();
+                self.take_record(record, out);
+            }
+            None if self.member.is_absent() => {}
+            None if self.member.is_enrolled() => {
+                self.member.get_mut().lossless.forget();
                 // A former primary that is leaving its own shard is to join the new primary's.
-                if !self.lossless.upstream().is_departing() {
+                if !self.member.get().lossless.upstream().is_departing() {
                     self.change_mode(ModeChange::DropLossless);
                 }
                 self.end_lossless(now, out);
             }
-            None => drop(self.lossless.upstream_mut().take_declined()),
+            None => drop(self.member.get_mut().lossless.upstream_mut().take_declined()),
+        }
+    }
+
+    /// Handles the request of a sick primary to replace it.
+    pub(crate) fn apply_replacement_request(&mut self, request: ReplacementRequest, now: Now) {
+        if !self.member.is_absent() {
+            self.member.get_mut().lossless.apply_replacement_request(request, now.mono);
         }
     }
 
     /// Leaves a shard that does not need this replica of an asynchronous primary, and repeats a
     /// declined full resync once the witnesses allow it.
     pub(super) fn check_primary_shard(&mut self, now: Now, out: &mut Out) {
-        let is_asynchronous = self.lossless.upstream().is_asynchronous();
-        if is_asynchronous && self.primary_link.is_up() && !self.lossless.is_in_sync() {
-            self.lossless.forget();
+        let is_asynchronous = self.member.get().lossless.upstream().is_asynchronous();
+        if is_asynchronous && self.primary_link.is_up() && !self.member.is_in_sync() {
+            self.member.get_mut().lossless.forget();
             // In a cluster, the primary may have the directives and wait for its first slot.
             if self.clustering.is_none() {
                 self.change_mode(ModeChange::DropLossless);
             }
             self.end_lossless(now, out);
         }
-        if self.lossless.upstream().awaits_resync() && self.may_discard_copy() {
-            self.lossless.upstream_mut().set_awaits_resync(false);
+        if self.member.get().lossless.upstream().awaits_resync() && self.may_discard_copy() {
+            self.member.get_mut().lossless.upstream_mut().set_awaits_resync(false);
             self.primary_link.retry_now(now.mono);
         }
     }
@@ -96,7 +115,7 @@ impl Node {
     /// Replaces the data of a replica that has had local writes, once it can get no further ones.
     pub(super) fn resync_if_tainted(&mut self, now: Now, out: &mut Out) {
         let is_read_only = self.config.replica.read_only && self.config.memory.replica_ignores;
-        let is_tainted = self.lossless.is_enrolled() && self.lossless.is_tainted();
+        let is_tainted = self.member.is_enrolled() && self.member.get().lossless.is_tainted();
         if is_tainted && is_read_only && self.primary_link.is_up() {
             let text = "Requesting a full resync, because this replica has had local writes";
             out.log(Level::Notice, format_args!("{text} and cannot join the in-sync set"));
@@ -107,15 +126,17 @@ impl Node {
 
     fn may_discard_copy(&self) -> bool {
         let since = self.primary_link.link().and_then(|link| link.down_since());
-        since.is_some_and(|since| self.lossless.may_discard(self.clustering.is_some(), since))
+        since.is_some_and(|since| {
+            self.member.get().lossless.may_discard(self.clustering.is_some(), since)
+        })
     }
 
     /// Gives up this node's copy for a full resync. Returns false if that is not allowed yet.
     pub(crate) fn discard_copy(&mut self, out: &mut Out) -> bool {
-        if !self.role.is_copying() && !self.prepare_discarding(out) {
+        if !self.member.is_absent() && !self.role.is_copying() && !self.prepare_discarding(out) {
             return false;
         }
-        self.lossless.renew_copy();
+        self.member.renew_copy();
         true
     }
 
@@ -129,12 +150,12 @@ impl Node {
             out.log(Level::Warning, format_args!("{text}. See holdfast lossless status"));
             return false;
         }
-        if self.lossless.is_engaged() && !self.may_discard_copy() {
-            self.lossless.upstream_mut().set_awaits_resync(true);
+        if self.member.is_engaged() && !self.may_discard_copy() {
+            self.member.get_mut().lossless.upstream_mut().set_awaits_resync(true);
             // The witnesses that this node knows may all have been replaced.
-            let own_shard = self.lossless.protocol().record().map(|record| record.shard);
+            let own_shard = self.member.record().map(|record| record.shard);
             if let Some(record) = offered.filter(|record| Some(record.shard) == own_shard) {
-                self.lossless.learn(record);
+                self.member.get_mut().lossless.learn(record);
             }
             let text = "Delaying the full resync until the witnesses confirm that this copy is not \
                         in the in-sync set. If the shard no longer exists, send LOSSLESS FORGET";
@@ -161,6 +182,12 @@ impl Node {
             && !self.rescue.has_kept(self.data_version())
             && !self.config.replica.accept_empty_primary
     }
+}
+
+/// The [name](lossless::Identity::name) of the primary at `target`.
+pub(super) fn primary_name(target: &Target, node_id: Option<&str>) -> String {
+    let address = Address::new(&target.host, target.port).map(|address| address.to_string());
+    node_id.map(String::from).or(address).unwrap_or_default()
 }
 
 /// The record that the primary has sent in the handshake.

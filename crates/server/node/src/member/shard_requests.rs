@@ -8,18 +8,18 @@ use session::Awaited;
 impl Node {
     /// Answers the commands that can no longer succeed.
     pub(super) fn check_requests(&mut self, now: Now, out: &mut Out) {
-        if self.lossless.protocol().electing().is_none() {
-            let requests = self.lossless.take_requests(Goal::is_election);
-            let why = if let Some(cause) = self.lossless.mode().supersession() {
+        if self.member.get().lossless.protocol().electing().is_none() {
+            let requests = self.member.get_mut().lossless.take_requests(Goal::is_election);
+            let why = if let Some(cause) = self.member.mode().supersession() {
                 supersession_reason(cause)
-            } else if self.lossless.is_enrolled() && !self.role.is_replica() {
+            } else if self.member.is_enrolled() && !self.role.is_replica() {
                 "the witnesses already have a shard with this node. See INFO replication"
             } else {
                 "the election was interrupted"
             };
             self.fail_requests(requests, why, out);
         }
-        for request in self.lossless.take_expired_requests(now.mono) {
+        for request in self.member.get_mut().lossless.take_expired_requests(now.mono) {
             let why = if matches!(request.answer, Answer::Record) {
                 "this server has not saved its files in time. It may still take effect"
             } else {
@@ -30,12 +30,12 @@ impl Node {
     }
 
     pub(super) fn complete_requests(&mut self, requests: Vec<Request>, now: Now, out: &mut Out) {
-        self.lossless.check_lease(now.mono);
+        self.member.get_mut().lossless.check_lease(now.mono);
         for Request { conn, answer, .. } in requests {
             let Some(conn) = conn else { continue };
             match answer {
                 Answer::Status | Answer::Record => {
-                    let record = self.lossless.protocol().record();
+                    let record = self.member.record();
                     let record = record.filter(|_| matches!(answer, Answer::Record));
                     let reply = record.map_or("+OK\r\n".into(), |record| format!("+{record}\r\n"));
                     self.sessions.reply_deferred(conn, Awaited::Witnesses, reply.as_bytes(), out);
@@ -46,9 +46,10 @@ impl Node {
         }
     }
 
-    pub(crate) fn fail_requests(&mut self, requests: Vec<Request>, why: &str, out: &mut Out) {
+    pub(super) fn fail_requests(&mut self, requests: Vec<Request>, why: &str, out: &mut Out) {
         for Request { conn, goal, answer, .. } in requests {
-            let text = self.lossless.explain(&format!("{} {why}", error_prefix(&goal)));
+            let text =
+                self.member.get().lossless.explain(&format!("{} {why}", error_prefix(&goal)));
             out.log(Level::Warning, format_args!("{text}"));
             let Some(conn) = conn else { continue };
             match answer {

@@ -1,6 +1,7 @@
 //! LOSSLESS RECOVER, and what a server does once it has been superseded
 //! (docs/internals/lossless.md#generations).
 
+use super::Member;
 use crate::lossless_mode::{GenerationOrder, GenerationStep, Goal, supersession_reason};
 use crate::node::Node;
 use authority::mode::{ModeChange, Supersession};
@@ -13,21 +14,23 @@ use machine::{Level, Now, Out};
 impl Node {
     /// Carries out the waiting LOSSLESS RECOVER commands that the server is ready for.
     pub(super) fn enter_generations(&mut self, now: Now, out: &mut Out) {
-        for mut request in self.lossless.take_requests(|goal| matches!(goal, Goal::Generation(_))) {
+        for mut request in
+            self.member.get_mut().lossless.take_requests(|goal| matches!(goal, Goal::Generation(_)))
+        {
             let Goal::Generation(order) = &request.goal else { continue };
             // The tool was interrupted, and its next run plans for the state that it finds. Once
             // nodes are being given up, however, the shard must not keep them as its witnesses.
             if request.conn.is_none() && order.given_up.is_empty() {
                 continue;
             }
-            if let Err(why) = self.lossless.check_order(order) {
+            if let Err(why) = self.member.get().lossless.check_order(order) {
                 self.fail_requests(vec![request], why, out);
                 continue;
             }
             if self.has_given_up(&order.given_up) && self.enter_generation(order, now, out) {
                 request.goal = Goal::SavedGeneration;
             }
-            self.lossless.resume_request(request);
+            self.member.get_mut().lossless.resume_request(request);
         }
     }
 
@@ -41,20 +44,23 @@ impl Node {
     /// Returns false if the server cannot be its own witness yet.
     fn enter_generation(&mut self, order: &GenerationOrder, now: Now, out: &mut Out) -> bool {
         let generation = order.generation;
-        let record = self.lossless.protocol().record();
+        let record = self.member.record();
         match &order.step {
             GenerationStep::Keep(fallback)
                 if record.map(Record::generation) != Some(generation) =>
             {
-                self.witness.prepare(now.mono, out);
+                self.member.get_mut().witness.prepare(now.mono, out);
                 let identity = self.identity().or_else(|| self.identity_at(fallback.clone()?));
-                let Some((identity, witness)) = identity.zip(self.witness.id()) else {
+                let Some((identity, witness)) = identity.zip(self.member.get().witness.id()) else {
                     return false;
                 };
                 let text = "this server's data is to replace that of all other copies";
                 out.log(Level::Warning, format_args!("Starting generation {generation}: {text}"));
                 self.change_mode(ModeChange::Readmit);
-                self.lossless.found_successor(generation, identity, witness, now.mono);
+                self.member
+                    .get_mut()
+                    .lossless
+                    .found_successor(generation, identity, witness, now.mono);
             }
             GenerationStep::Follow(new) if record.is_some_and(|own| own.shard != new.shard) => {
                 let primary = &new.primary().identity;
@@ -62,14 +68,14 @@ impl Node {
                     format!("Entering generation {generation} as a replica of {}", primary.address);
                 out.log(Level::Warning, format_args!("{text}"));
                 self.disconnect_held("a recovery has chosen another copy", out);
-                self.lossless.learn(new.clone());
+                self.member.get_mut().lossless.learn(new.clone());
                 self.follow_keeper(primary, now, out);
             }
             _ => {}
         }
         self.change_mode(ModeChange::Readmit);
-        if self.lossless.enter_generation(generation) {
-            self.manager.leave();
+        if self.member.get_mut().lossless.enter_generation(generation) {
+            self.member.get_mut().manager.leave();
         }
         self.primary_link.retry_now(now.mono);
         true
@@ -78,7 +84,7 @@ impl Node {
     /// Replicates from the primary of a recovered shard. In a cluster the control plane does that
     /// when the primary claims the slots.
     fn follow_keeper(&mut self, primary: &Identity, now: Now, out: &mut Out) {
-        if self.clustering.is_some() || self.lossless.is_named_primary() {
+        if self.clustering.is_some() || self.member.get().lossless.is_named_primary() {
             return;
         }
         self.cancel_failover("a recovery has chosen another copy", out);
@@ -91,11 +97,12 @@ impl Node {
 
     /// Takes the steps that have waited for the state file, if that is up to date.
     pub(super) fn on_state_saved(&mut self, now: Now, out: &mut Out) {
-        let Some(state) = self.lossless.saved_state() else { return };
+        let Member { lossless, witness, .. } = self.member.get_mut();
+        let Some(state) = lossless.saved_state() else { return };
         if let Some(record) = state.record.as_ref().filter(|record| record.lineage.is_some()) {
-            self.witness.learn(record, now.mono, out);
+            witness.learn(record, now.mono, out);
         }
-        let requests = self.lossless.take_requests(|goal| *goal == Goal::SavedGeneration);
+        let requests = lossless.take_requests(|goal| *goal == Goal::SavedGeneration);
         if !requests.is_empty() {
             self.complete_requests(requests, now, out);
         }
@@ -105,16 +112,16 @@ impl Node {
 /// Being superseded.
 impl Node {
     /// Stops this server for good. It keeps its data and its files.
-    pub(crate) fn supersede(&mut self, cause: Supersession, out: &mut Out) {
-        let before = self.lossless.mode().supersession();
+    pub(super) fn supersede(&mut self, cause: Supersession, out: &mut Out) {
+        let before = self.member.mode().supersession();
         self.change_mode(ModeChange::Supersede(cause));
-        if self.lossless.mode().supersession() == before {
+        if self.member.mode().supersession() == before {
             return;
         }
         out.log(Level::Warning, format_args!("{}", supersession_reason(cause)));
-        self.lossless.step_down();
-        self.lossless.wake();
-        self.manager.wake();
+        self.member.get_mut().lossless.step_down();
+        self.member.wake_shard();
+        self.member.wake_manager();
         // On the bus, a clone would make its peers move the original's address back and forth.
         if let Some(clustering) = &self.clustering
             && let Some(topology) = clustering.topology()
@@ -125,7 +132,7 @@ impl Node {
     }
 
     pub(super) fn stay_superseded(&mut self, now: Now, out: &mut Out) {
-        self.lossless.idle(now.mono);
+        self.member.get_mut().lossless.idle(now.mono);
         self.disconnect_held("this server has been superseded", out);
         self.replica_links.drop_all(out);
         if self.primary_link.is_up() {
@@ -136,7 +143,7 @@ impl Node {
     /// Returns whether this replica may take its primary's record and data. It changes its
     /// generation only by LOSSLESS RECOVER, and never goes back to an earlier one.
     pub(super) fn accepts_generation_of(&mut self, primary: &Record, out: &mut Out) -> bool {
-        let Some(own) = self.lossless.protocol().record() else { return true };
+        let Some(own) = self.member.record() else { return true };
         let (is_earlier, is_later) = (own.supersedes(primary), primary.supersedes(own));
         if is_later {
             self.supersede(Supersession::Recovery, out);

@@ -38,7 +38,7 @@ fn is_shared_on_any_port(id: CommandId, args: &[&[u8]]) -> bool {
 
 impl Node {
     /// Runs a subcommand of DEPLOYMENT.
-    pub(super) fn deployment_command(
+    pub(crate) fn deployment_command(
         &mut self,
         id: CommandId,
         words: &[&[u8]],
@@ -120,7 +120,10 @@ impl Node {
         session: &mut Session,
     ) -> Result<String, &'static str> {
         let client = previous.strip_prefix(self.run_id.as_bytes()).and_then(parse_u64);
-        if client.is_some_and(|client| self.retirements.was_disconnected(client)) {
+        let was_disconnected = |client| {
+            !self.member.is_absent() && self.member.get().retirements.was_disconnected(client)
+        };
+        if client.is_some_and(was_disconnected) {
             return Err(resumable::CLOSED_ON_PURPOSE);
         } else if !self.config.is_declared() {
             return Ok("OK".into());
@@ -156,11 +159,7 @@ impl Node {
         let parts = |address: &lossless::Address| (address.host().into(), address.port());
         let route = RouteReply {
             name: self.config.deployment.name.clone(),
-            id: self
-                .lossless
-                .membership()
-                .map(|own| own.deployment.to_string())
-                .unwrap_or_default(),
+            id: self.member.membership().map(|own| own.deployment.to_string()).unwrap_or_default(),
             is_cluster: self.clustering.is_some(),
             primary: primary.as_ref().map(parts),
             members: self.peer_reports().map(|(address, _)| parts(address)).collect(),
@@ -177,7 +176,7 @@ impl Node {
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) -> Result<(), &'static str> {
-        if !self.lossless.mode().is_declared() {
+        if !self.member.mode().is_declared() {
             return Err(NOT_SHARED);
         }
         let mut names = words.iter().map(|word| String::from_utf8_lossy(word).into_owned());
@@ -201,7 +200,7 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) -> Result<(), &'static str> {
         let deployment =
-            self.lossless.membership().map(|membership| membership.deployment.to_string());
+            self.member.membership().map(|membership| membership.deployment.to_string());
         if deployment.is_none_or(|id| id.as_bytes() != words[0]) || self.is_superseded() {
             return Err("ERR This server is not a member of that deployment");
         }
@@ -253,7 +252,7 @@ impl Node {
     }
 
     /// Runs a command that applies to the whole deployment. Returns whether it is one.
-    pub(super) fn run_for_deployment(
+    pub(crate) fn run_for_deployment(
         &mut self,
         id: CommandId,
         args: &[&[u8]],
@@ -298,7 +297,6 @@ impl Node {
             return cx.buffer.extend_from_slice(&error);
         }
         session.waiting.begin(Awaited::Settings);
-        self.changes.push(Some(session.conn), edit);
-        self.manager.wake();
+        self.member.change_settings(Some(session.conn), edit);
     }
 }

@@ -1,8 +1,8 @@
 //! A replica set: its members replicate from the elected primary, and route their clients to it.
 
+use super::resumable::retire;
 use crate::node::Node;
 use crate::proxy_route::Destination;
-use crate::request::retire;
 use crate::shared_settings::proxy_credentials;
 use cluster::NodeId;
 use connector::{ReplicaSetRoute, RouteTls};
@@ -47,11 +47,11 @@ impl Node {
     /// The primary with the latest term. A server whose witnesses have all been replaced while it
     /// was away learns of that primary only from the reports.
     fn current_primary(&self, now: Instant) -> Option<Primary> {
-        let deployment = Some(self.lossless.membership()?.deployment);
-        let polled = self.manager.reports().map(|(_, report)| report);
-        let members = polled.chain(self.manager.announced(now));
+        let deployment = Some(self.member.membership()?.deployment);
+        let polled = self.member.get().manager.reports().map(|(_, report)| report);
+        let members = polled.chain(self.member.get().manager.announced(now));
         let mut members = members.filter(|member| member.deployment == deployment);
-        let record = self.lossless.protocol().record();
+        let record = self.member.record();
         let recorded = record.map(|record| &record.primary().identity);
         let recorded_id = recorded.and_then(|identity| identity.node_id.as_ref());
         let is_current = |member: &Report| {
@@ -77,28 +77,28 @@ impl Node {
 
     /// The current primary, unless it is this server.
     fn other_primary(&self, now: Instant) -> Option<Primary> {
-        self.current_primary(now).filter(|primary| primary.id != self.member.id())
+        self.current_primary(now).filter(|primary| primary.id != self.member.get().profile.id())
     }
 
     /// Makes a server that has a copy replicate from the primary. `is_replaced`: the witnesses
     /// report that the record's primary holds the lease.
-    pub(crate) fn follow_replica_set(&mut self, is_replaced: bool, now: Now, out: &mut Out) {
+    pub(super) fn follow_replica_set(&mut self, is_replaced: bool, now: Now, out: &mut Out) {
         let Some(Primary { id, address, is_serving, .. }) = self.other_primary(now.mono) else {
             return;
         };
-        let is_idle = self.lossless.protocol().electing().is_none()
+        let is_idle = self.member.get().lossless.protocol().electing().is_none()
             && !self.is_superseded()
             && !self.recovery.is_closing()
             && self.scripting.paused().is_none();
         let may_follow = if self.role.is_replica() {
             // A replica with a tenure is about to be promoted.
-            is_serving || self.lossless.tenure().is_none()
+            is_serving || !self.member.is_elected()
         } else {
-            self.lossless.is_enrolled() && (is_serving || is_replaced)
+            self.member.is_enrolled() && (is_serving || is_replaced)
         };
         let target = address.target();
         let is_following = self.role.is_replica()
-            && self.lossless.upstream().name() == id.as_str()
+            && self.member.get().lossless.upstream().name() == id.as_str()
             && (self.primary_link.is_up() || self.primary_link.target() == Some(&target));
         if is_idle && may_follow && !is_following {
             out.log(
@@ -112,7 +112,7 @@ impl Node {
 
     /// The node ID of the in-sync replica of this replica set that has this address.
     pub(crate) fn member_at(&self, target: &Target) -> Option<NodeId> {
-        let record = self.lossless.protocol().record().filter(|_| self.is_member())?;
+        let record = self.member.record().filter(|_| self.is_member())?;
         let mut replicas = record.members[1..].iter().map(|member| &member.identity);
         let replica = replicas.find(|replica| replica.address.target() == *target)?;
         NodeId::parse(replica.node_id.as_ref()?.as_bytes())
@@ -136,13 +136,16 @@ impl Node {
         if port != 0 {
             let read_port = self.config.cluster.ports.proxy_read;
             let (replica, tls) = (self.nearest_replica(now.mono), self.route_tls(uses_tls));
-            self.proxy_route.describe(ReplicaSetRoute { read_port, replica, tls }, out);
+            self.member
+                .get_mut()
+                .proxy_route
+                .describe(ReplicaSetRoute { read_port, replica, tls }, out);
         }
         let name = &self.config.deployment.name;
         let private_only = self.config.admission.is_private_only();
         let destination = Destination { primary, listener, private_only };
-        let old = self.proxy_route.set(destination, name, port, out);
-        if let Some((old, new)) = old.zip(self.proxy_route.primary()) {
+        let old = self.member.get_mut().proxy_route.set(destination, name, port, out);
+        if let Some((old, new)) = old.zip(self.member.get().proxy_route.primary()) {
             let text =
                 format!("{name} {} {} {} {}", old.host(), old.port(), new.host(), new.port());
             self.subscriptions.publish(Topic::Channel, SWITCH_CHANNEL, text.as_bytes(), false);
@@ -183,7 +186,7 @@ impl Node {
     }
 
     /// Where this server's proxy port leads, and that primary's term.
-    pub(crate) fn routed_primary(&self, now: Instant) -> Option<(Address, u64)> {
+    pub(super) fn routed_primary(&self, now: Instant) -> Option<(Address, u64)> {
         let address = self.primary_for_clients(now).filter(|_| self.clustering.is_none())?;
         Some((address, self.current_primary(now).map_or(0, |primary| primary.term)))
     }
@@ -209,7 +212,7 @@ impl Node {
 
     /// Disconnects those clients before the route leads elsewhere, as the proxy does with its own.
     pub(super) fn disconnect_proxy_clients(&mut self, out: &mut Out) {
-        if self.proxy_route.is_local() {
+        if self.member.get().proxy_route.is_local() {
             let clients = self.sessions.iter().filter(|client| self.is_proxy_client(&client.peer));
             self.disconnect_all(clients.map(|client| client.conn).collect(), out);
         }
@@ -217,19 +220,19 @@ impl Node {
 
     /// The primary's address, unless another server may have taken that address.
     fn verified_primary(&self, now: Instant) -> Option<Address> {
-        let deployment = self.lossless.membership().map(|membership| membership.deployment);
+        let deployment = self.member.membership().map(|membership| membership.deployment);
         let primary = self.current_primary(now);
-        let last_known = self.proxy_route.primary();
+        let last_known = self.member.get().proxy_route.primary();
         let address = primary.as_ref().map(|primary| &primary.address).or(last_known)?;
         let reports_itself = primary.as_ref().is_some_and(|primary| primary.is_serving);
         // A primary that is too busy to report keeps its lease.
         let is_served = reports_itself
-            || self.lossless.protocol().is_served(now)
-            || self
-                .manager
-                .reports()
-                .any(|(_, peer)| peer.deployment == deployment && peer.lossless.is_served);
-        let at_address = self.manager.all_reports().find(|(polled_at, _)| *polled_at == address);
+            || self.member.get().lossless.protocol().is_served(now)
+            || self.member.get().manager.reports().any(|(_, peer)| {
+                peer.deployment == deployment && peer.lossless.service.is_served()
+            });
+        let at_address =
+            self.member.get().manager.all_reports().find(|(polled_at, _)| *polled_at == address);
         let is_there = match (at_address, &primary) {
             (Some((_, peer)), Some(primary)) => peer.node == primary.id.as_str(),
             (Some((_, peer)), None) => {
@@ -237,7 +240,9 @@ impl Node {
             }
             // An old record may name an address that a server of another deployment has by now.
             (None, _) => {
-                let is_own = primary.as_ref().is_some_and(|primary| primary.id == self.member.id());
+                let is_own = primary
+                    .as_ref()
+                    .is_some_and(|primary| primary.id == self.member.get().profile.id());
                 let is_linked = self.primary_link.is_up()
                     && self.primary_link.target() == Some(&address.target());
                 is_served && (reports_itself || is_own || is_linked || last_known == Some(address))
@@ -290,12 +295,16 @@ impl Node {
     /// The best in-sync replica that `accepts` accepts, and that may be promoted.
     pub(crate) fn successor(&self, accepts: impl Fn(&Address) -> bool) -> Option<Address> {
         let is_unfit = |address: &Address| {
-            self.manager.reports().any(|(_, peer)| {
+            self.member.get().manager.reports().any(|(_, peer)| {
                 peer.address.as_ref() == Some(address)
                     && (!peer.replication.is_electable || peer.activity.is_busy)
             })
         };
-        self.lossless.find_replica(|address| accepts(address) && !is_unfit(address)).cloned()
+        self.member
+            .get()
+            .lossless
+            .find_replica(|address| accepts(address) && !is_unfit(address))
+            .cloned()
     }
 
     /// Has all proxy ports hold their requests, and then runs FAILOVER. Workers that it will
@@ -307,7 +316,7 @@ impl Node {
             session.resumable.is_none() && last.is_some_and(connector::is_blocking_pop)
         };
         if self.sessions.iter().any(is_worker) {
-            self.proxy_route.begin_drain(to, now.mono);
+            self.member.get_mut().proxy_route.begin_drain(to, now.mono);
             self.postpone_waiters();
         } else {
             self.announce_handover(to, now, out);
@@ -315,22 +324,22 @@ impl Node {
     }
 
     fn announce_handover(&mut self, to: Address, now: Now, out: &mut Out) {
-        self.proxy_route.begin_handover(to, now.mono);
-        self.proxy_route.hold(out);
-        self.manager.set_leaving(true, now.mono);
+        self.member.get_mut().proxy_route.begin_handover(to, now.mono);
+        self.member.get().proxy_route.hold(out);
+        self.member.get_mut().manager.set_leaving(true, now.mono);
     }
 
     pub(super) fn advance_handover(&mut self, now: Now, out: &mut Out) {
-        if !self.proxy_route.is_handing_over() {
+        if !self.member.is_handing_over() {
             return;
         }
-        if let Some(to) = self.proxy_route.take_drained(now.mono) {
+        if let Some(to) = self.member.get_mut().proxy_route.take_drained(now.mono) {
             return self.announce_handover(to, now, out);
         }
-        if self.manager.is_surveyed() {
-            self.proxy_route.on_handover_announced(now.mono);
+        if self.member.get().manager.is_surveyed() {
+            self.member.get_mut().proxy_route.on_handover_announced(now.mono);
         }
-        if let Some(to) = self.proxy_route.take_due_handover(now.mono) {
+        if let Some(to) = self.member.get_mut().proxy_route.take_due_handover(now.mono) {
             let port = to.port().to_string();
             let words =
                 [b"TO", to.host().as_bytes(), port.as_bytes(), b"TIMEOUT", HANDOVER_TIMEOUT_MS];
@@ -338,8 +347,8 @@ impl Node {
                 out.log(Level::Warning, format_args!("Cannot fail over to {to}: {why}"));
             }
         }
-        if self.proxy_route.end_handover() {
-            self.manager.set_leaving(false, now.mono);
+        if self.member.get_mut().proxy_route.end_handover() {
+            self.member.get_mut().manager.set_leaving(false, now.mono);
         }
     }
 }

@@ -1,10 +1,9 @@
 //! The requests of a resumable connection: they are counted, their replies are logged, and an error
 //! that a failover causes closes the connection instead. See docs/internals/exactly-once.md.
 
-use super::RequestContext;
-use super::admit::CommandRejection;
 use crate::node::Node;
 use crate::reply_table::Record;
+use crate::request::{CommandRejection, RequestContext};
 use lossless::Tenure;
 use machine::{Instant, Now, Splice};
 use session::{Awaited, ReplyRecorder, Session, gate};
@@ -26,7 +25,7 @@ const EXEC_ABORTED: &[u8] = b"EXECABORT Transaction discarded because of: ";
 impl Node {
     /// Counts a request that has arrived. Returns false for a notice, which it applies.
     #[inline]
-    pub(super) fn count_request(
+    pub(crate) fn count_request(
         &mut self,
         session: &mut Session,
         args: &[&[u8]],
@@ -59,7 +58,7 @@ impl Node {
 
     /// Lets `run` execute a client's request, or the rest of it, whose reply begins at `start`.
     #[inline]
-    pub(super) fn run_logged(
+    pub(crate) fn run_logged(
         &mut self,
         (spec, start): (Option<&Command>, usize),
         session: &mut Session,
@@ -90,7 +89,7 @@ impl Node {
     /// Whether the proxies expect a closed connection instead of the errors of a failover. A
     /// cluster's proxy retries after errors, and its clients share their connections.
     #[inline]
-    pub(crate) fn hides_failovers(&self) -> bool {
+    pub(super) fn hides_failovers(&self) -> bool {
         self.clustering.is_none() && self.is_member()
     }
 
@@ -101,23 +100,26 @@ impl Node {
         FAILOVER_ERRORS.iter().any(|code| error.starts_with(code))
             && self.clustering.is_none()
             && self.rejects_data_commands(now)
-            && self.retirements.expects_failover(now.mono)
+            && self.member.get().retirements.expects_failover(now.mono)
             && !self.config.clients.standby
     }
 
-    pub(crate) fn rejects_data_commands(&self, now: Now) -> bool {
+    pub(super) fn rejects_data_commands(&self, now: Now) -> bool {
         self.active_gates & (gate::WRITE | gate::DATA | gate::LOADED) != 0
-            || self.held.is_stuck()
+            || self.member.get().held.is_stuck()
             || !self.has_current_users(now)
     }
 
     /// Moves the replies that have to be replicated with a client's writes to the table.
     #[inline]
-    pub(super) fn flush_reply_log(&mut self, session: &mut Session) {
+    pub(crate) fn flush_reply_log(&mut self, session: &mut Session) {
         if let Some(recorder) = session.recorder() {
             let (id, now) = (recorder.id, self.turn_began);
             recorder.flush(|received, run| {
-                self.reply_table.record(Record::Replies { id, received, run }, now);
+                self.member
+                    .get_mut()
+                    .reply_table
+                    .record(Record::Replies { id, received, run }, now);
             });
         }
     }
@@ -125,7 +127,9 @@ impl Node {
     /// A session has authenticated. A cluster's proxy repeats AUTH to test a client's password.
     pub(super) fn end_log_of_other_user(&mut self, session: &mut Session, now: Instant) {
         let Some(id) = session.recorder().map(|recorder| recorder.id) else { return };
-        if self.clustering.is_none() || !self.reply_table.is_open(id, session.user().name()) {
+        if self.clustering.is_none()
+            || !self.member.get().reply_table.is_open(id, session.user().name())
+        {
             self.end_reply_log(session, now);
         }
     }
@@ -133,14 +137,14 @@ impl Node {
     /// Discards a connection's log, because the proxy has no use for it or the user has changed.
     fn end_reply_log(&mut self, session: &mut Session, now: Instant) {
         if let Some(recorder) = session.resumable.as_mut().and_then(|own| own.recorder.take()) {
-            self.reply_table.record(Record::End { id: recorder.id }, now);
+            self.member.get_mut().reply_table.record(Record::End { id: recorder.id }, now);
         }
     }
 }
 
 /// `DEPLOYMENT REPLIES OPEN | FETCH id received`.
 impl Node {
-    pub(crate) fn reply_log_command(
+    pub(super) fn reply_log_command(
         &mut self,
         words: &[&[u8]],
         session: &mut Session,
@@ -164,13 +168,13 @@ impl Node {
         let is_cluster = self.clustering.is_some();
         if !self.is_member() || session.resumable.is_none() && !is_cluster {
             return Err(CommandRejection::Error(NO_LOG.into()));
-        } else if is_cluster && self.lossless.is_enrolled() && !self.is_serving_primary() {
+        } else if is_cluster && self.member.is_enrolled() && !self.is_serving_primary() {
             return Err(CommandRejection::Error(NOT_SERVING.into()));
         } else if !is_cluster && !self.role.is_primary() {
             // The proxy is about to learn of the new primary.
             retire(session);
             return Ok(());
-        } else if !self.held.is_on() {
+        } else if self.member.held().is_none() {
             return Err(CommandRejection::Error(NO_LOG.into()));
         }
         let numbers: Option<Vec<u64>> = words[1..].iter().map(|word| parse_u64(word)).collect();
@@ -182,8 +186,8 @@ impl Node {
         Ok(())
     }
 
-    pub(crate) fn is_serving_primary(&self) -> bool {
-        self.role.is_primary() && self.lossless.is_serving()
+    pub(super) fn is_serving_primary(&self) -> bool {
+        self.role.is_primary() && self.member.is_serving()
     }
 
     fn check_reply_log_gates(&self, session: &Session, gates: u32) -> Result<(), CommandRejection> {
@@ -194,12 +198,15 @@ impl Node {
         self.end_reply_log(session, cx.now.mono);
         let id = self.random.number() >> 1;
         self.stream.begin_group();
-        self.reply_table.record(Record::Open { id, user: session.user().name() }, cx.now.mono);
+        self.member
+            .get_mut()
+            .reply_table
+            .record(Record::Open { id, user: session.user().name() }, cx.now.mono);
         let recorder = ReplyRecorder::new(id, self.clustering.is_some());
         session.resumable.get_or_insert_default().recorder = Some(recorder);
         // WAIT has to cover what the client has written on its earlier connections.
         session.written.offset = Some(self.stream.end());
-        self.held.await_commit(false, session);
+        self.member.get_mut().held.await_commit(false, session);
         Reply::new(cx.buffer, session.protocol).integer(id as i64);
     }
 
@@ -211,7 +218,7 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) -> Result<(), CommandRejection> {
         let user = session.user().name();
-        if self.reply_table.is_open(id, user) {
+        if self.member.get().reply_table.is_open(id, user) {
             // Requests that are delayed on the old connection must not run after this answer.
             for old in self.sessions.iter_mut() {
                 if old.recorder().is_some_and(|recorder| recorder.id == id) {
@@ -220,21 +227,21 @@ impl Node {
                 }
             }
         }
-        let replies = self.reply_table.fetch(id, user, received);
+        let replies = self.member.get().reply_table.fetch(id, user, received);
         let replies = replies.ok_or_else(|| CommandRejection::Error(UNKNOWN_OUTCOME.into()))?;
         // The replies acknowledge writes. And a reserve may return with writes that this primary
         // lacks, until it has acknowledged one.
-        let is_write =
-            !replies.is_empty() || self.lossless.tenure().is_some_and(Tenure::has_reserve);
+        let is_write = !replies.is_empty()
+            || self.member.get().lossless.tenure().is_some_and(Tenure::has_reserve);
         self.check_reply_log_gates(session, if is_write { gate::WRITE } else { 0 })?;
-        self.held.await_commit(is_write, session);
         Reply::new(cx.buffer, session.protocol).bulk(replies);
+        self.member.get_mut().held.await_commit(is_write, session);
         Ok(())
     }
 }
 
 /// Ends a connection. If it is resumable, its proxy continues the client on another one.
-pub(crate) fn retire(session: &mut Session) {
+pub(super) fn retire(session: &mut Session) {
     session.closing = true;
     if let Some(resumable) = &mut session.resumable {
         resumable.is_retired = true;

@@ -1,27 +1,14 @@
 //! Applies a FUNCTION command on a client port to all shards of a self-managing cluster.
 
+use super::Member;
 use crate::clustering::ClusterState;
 use crate::node::Node;
 use crate::request::RequestContext;
-use crate::shared_libraries::Differences;
+use crate::shared_libraries;
 use authority::access::Operation;
 use deployment::{LibraryScope, LibraryUpdate, Report};
 use machine::{Now, Out};
 use session::{Awaited, Session};
-use store::effects::Effects;
-use store::functions::Functions;
-
-/// Applies the differences, and records the commands that replicate them.
-pub(crate) fn apply(changes: Differences<'_>, libraries: &mut Functions, effects: &mut Effects) {
-    // A function may move from one library to another, so the deletions come first.
-    for name in changes.keys().filter(|name| libraries.remove(name)) {
-        effects.command(1, &[b"FUNCTION", b"DELETE", name]);
-    }
-    for text in changes.into_values().flatten() {
-        libraries.put(text);
-        effects.command(1, &[b"FUNCTION", b"LOAD", b"REPLACE", text]);
-    }
-}
 
 /// The sender.
 impl Node {
@@ -34,9 +21,9 @@ impl Node {
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) {
-        self.libraries.on_command(&scope);
+        self.member.get_mut().libraries.on_command(&scope);
         // If the command has only repeated another shard's change, that may not be committed yet.
-        self.held.await_all_writes(session);
+        self.member.await_all_writes(session);
         // A proxy sends the command to all primaries itself, over connections that its other
         // clients use too.
         if session.modes.is_relayed || session.resumable.is_some() {
@@ -44,17 +31,22 @@ impl Node {
         }
         let changed = self.data.keyspace.functions.iter().filter(|(name, _)| scope.contains(name));
         let len = changed.map(|(_, text)| text.len()).sum();
-        self.libraries.distribute(scope, self.random.number());
-        self.manager.wake();
+        self.member.get_mut().libraries.distribute(scope, self.random.number());
+        self.member.wake_manager();
         if session.transaction.running.is_none() {
             session.waiting.begin(Awaited::Settings);
-            self.libraries.hold(session.conn, cx.buffer.split_off(reply_start), len, cx.now.mono);
+            self.member.get_mut().libraries.hold(
+                session.conn,
+                cx.buffer.split_off(reply_start),
+                len,
+                cx.now.mono,
+            );
         }
     }
 
     /// Sends the updates that are due, and answers the clients.
     pub(super) fn advance_libraries(&mut self, own: &Report, now: Now, out: &mut Out) {
-        if !self.libraries.is_pending() {
+        if !self.member.get().libraries.is_pending() {
             return;
         }
         let is_owner = self.is_member() && self.role.is_primary() && !own.cluster.slots.is_empty();
@@ -62,11 +54,15 @@ impl Node {
             let closed = own.cluster.slots.iter().filter(|slot| self.slot_pause.is_closed(*slot));
             let mut own = own.clone();
             own.cluster.slots = own.cluster.slots.without(&closed.collect());
-            let (manager, texts) = (&mut self.manager, &self.data.keyspace.functions);
-            self.libraries.send_updates(manager, &own, texts, self.random.number(), now.mono, out);
+            let Member { libraries, manager, .. } = self.member.get_mut();
+            let texts = &self.data.keyspace.functions;
+            libraries.send_updates(manager, &own, texts, self.random.number(), now.mono, out);
         }
-        let replies =
-            if is_owner { self.libraries.take_replies(now.mono) } else { self.libraries.abandon() };
+        let replies = if is_owner {
+            self.member.get_mut().libraries.take_replies(now.mono)
+        } else {
+            self.member.get_mut().libraries.abandon()
+        };
         for (conn, reply) in replies {
             self.sessions.reply_deferred(conn, Awaited::Settings, &reply, out);
         }
@@ -79,7 +75,7 @@ impl Node {
     ///
     /// # Errors
     /// Why the sender has to repeat it.
-    pub(crate) fn update_libraries(
+    pub(super) fn update_libraries(
         &mut self,
         update: &LibraryUpdate,
         session: &mut Session,
@@ -98,11 +94,11 @@ impl Node {
             return Err("ERR This server does not accept writes for those slots");
         }
         let libraries = &mut self.data.keyspace.functions;
-        let changes = self.libraries.accept(update, libraries);
+        let changes = self.member.get_mut().libraries.accept(update, libraries);
         let changes = changes.ok_or("ERR This server has a later update")?;
-        apply(changes, libraries, &mut self.data.effects);
+        shared_libraries::apply(changes, libraries, &mut self.data.effects);
         // An earlier attempt may have made the change, and may not be committed yet.
-        self.held.await_all_writes(session);
+        self.member.await_all_writes(session);
         Ok(())
     }
 }

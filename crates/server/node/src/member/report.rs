@@ -4,7 +4,6 @@ use crate::clustering::ClusterState;
 use crate::node::Node;
 use crate::statistics::Field;
 use authority::mode::Supersession;
-use cluster::topology::UNASSIGNED;
 use cluster::{NodeId, Topology};
 use deployment::{Report, Slots, State, report};
 use lossless::{Address, Member, ShardId, Tenure, WitnessId, WitnessRef};
@@ -24,36 +23,39 @@ fn checksum(entry: &str) -> u64 {
 }
 
 impl Node {
+    /// The reply to DEPLOYMENT REPORT, unless the server is asynchronous. For the simulator.
+    pub fn report(&self, now: Now) -> Option<Report> {
+        (!self.member.is_absent()).then(|| self.own_report(now))
+    }
+
     /// The reply to DEPLOYMENT REPORT.
-    pub fn own_report(&self, now: Now) -> Report {
-        let (config, membership) = (&self.config, self.lossless.membership());
+    pub(super) fn own_report(&self, now: Now) -> Report {
+        let (config, membership) = (&self.config, self.member.membership());
         let address = self.identity().map(|identity| identity.address);
         let ids = self.stream.identity();
         let replication_ids = [Some(ids.id), ids.previous.map(|(id, _)| id)].into_iter().flatten();
         // The witness file of a clone is an outdated copy of its original's.
-        let is_clone = self.lossless.mode().supersession() == Some(Supersession::Duplicate);
-        let is_starting =
-            self.recovery.is_loading() || self.witness.id().is_none() || address.is_none();
+        let is_clone = self.member.mode().supersession() == Some(Supersession::Duplicate);
+        let is_starting = self.recovery.is_loading()
+            || self.member.get().witness.id().is_none()
+            || address.is_none();
         let mut report = Report {
             name: config.deployment.name.clone(),
             deployment: membership.map(|membership| membership.deployment),
-            former_ids: self.lossless.saved_former_ids().to_vec(),
+            former_ids: self.member.get().lossless.saved_former_ids().to_vec(),
             is_superseded: self.is_superseded(),
-            node: self.member.id().to_string(),
+            node: self.member.get().profile.id().to_string(),
             run: self.run_id.clone(),
             clock: now.mono.since(self.started).as_millis(),
             address,
-            hostname: self.member.hostname().into(),
+            hostname: self.member.setup.hostname.clone(),
             activity: report::Activity {
                 is_starting,
-                vote: self.manager.vote().map(String::from),
+                vote: self.member.get().manager.vote().map(String::from),
                 is_busy: self.is_busy(),
-                is_stopping: self.shutdown.departure().is_some()
-                    || self.shutdown.is_in_progress()
-                    || self.recovery.is_closing(),
-                is_retained: self.shutdown.is_retained(),
-                expects_removal: self.member.expects_removal(config.shape()),
-                holds_pops: self.proxy_route.holds_pops(),
+                lifecycle: self.lifecycle(),
+                expects_removal: self.member.get().profile.expects_removal(config.shape()),
+                holds_pops: self.member.holds_pops(),
                 ..Default::default()
             },
             directives: report::Directives {
@@ -77,7 +79,7 @@ impl Node {
             },
             lossless: report::Lossless {
                 needed_copies: self.needed_copies(),
-                sickness: self.lossless.protocol().sickness(),
+                sickness: self.member.sickness(),
                 ..Default::default()
             },
             memory: report::Memory {
@@ -87,8 +89,8 @@ impl Node {
                 has_raised_limit: self.memory.raised_limit() != 0,
             },
             as_witness: report::AsWitness {
-                witness: self.witness.id().filter(|_| !is_clone),
-                has_records: self.witness.has_replicated_shard(),
+                witness: self.member.get().witness.id().filter(|_| !is_clone),
+                has_records: self.member.get().witness.has_replicated_shard(),
                 ..Default::default()
             },
             cluster: report::Cluster {
@@ -97,7 +99,7 @@ impl Node {
                 ..Default::default()
             },
             shared: report::Shared {
-                may_be_superseded: self.manager.may_be_superseded(),
+                may_be_superseded: self.member.get().manager.may_be_superseded(),
                 pollers: self.unknown_pollers(now.mono),
                 has_silent_replica: self.has_silent_replica(now.mono),
                 ..Default::default()
@@ -105,10 +107,21 @@ impl Node {
             ..Report::default()
         };
         self.shared.describe(config, &mut report);
-        self.libraries.describe(&self.data.keyspace.functions, &mut report, now.mono);
+        self.member.get().libraries.describe(&self.data.keyspace.functions, &mut report, now.mono);
         self.describe_shard(&mut report, now.mono);
         self.describe_cluster(&mut report);
         report
+    }
+
+    fn lifecycle(&self) -> report::Lifecycle {
+        let is_stopping = self.shutdown.departure().is_some() || self.is_exiting();
+        if !is_stopping {
+            report::Lifecycle::Running
+        } else if self.shutdown.is_retained() {
+            report::Lifecycle::Retained
+        } else {
+            report::Lifecycle::Stopping
+        }
     }
 
     /// See [`deployment::report::Lossless::needed_copies`].
@@ -120,7 +133,7 @@ impl Node {
 
     /// See [`deployment::report::Shared::pollers`].
     fn unknown_pollers(&self, now: Instant) -> Vec<String> {
-        let pollers = self.manager.pollers.recent(now).into_iter();
+        let pollers = self.member.get().manager.pollers.recent(now).into_iter();
         let mut unknown: BTreeSet<NodeId> =
             pollers.filter_map(|node| NodeId::parse(node.as_bytes())).collect();
         let topology = self.clustering.as_ref().and_then(ClusterState::topology);
@@ -143,14 +156,14 @@ impl Node {
     fn is_busy(&self) -> bool {
         self.is_migrating_slots()
             || self.failover.is_on()
-            || self.proxy_route.is_handing_over()
+            || self.member.is_handing_over()
             || self.pause.is_failover()
             || self.rescue.is_running()
             || self.shutdown.is_in_progress()
     }
 
     fn describe_shard(&self, report: &mut Report, now: Instant) {
-        let protocol = self.lossless.protocol();
+        let protocol = self.member.get().lossless.protocol();
         let Some(record) = protocol.record() else {
             let unidentified = |address| WitnessRef { id: WitnessId(0), address };
             report.lossless.witnesses =
@@ -161,16 +174,22 @@ impl Node {
         report.lossless.shard = Some(record.shard);
         report.lossless.term = record.term.number;
         report.lossless.data_term = data_term.map_or(0, |term| term.number);
-        report.lossless.is_serving = self.lossless.is_serving() && !self.role.is_replica();
+        report.lossless.is_serving = self.member.is_serving() && !self.role.is_replica();
         report.activity.is_leader = report.lossless.is_serving && self.is_member();
-        report.lossless.is_in_sync = self.lossless.is_in_sync();
-        report.lossless.is_served = protocol.is_served(now);
-        report.lossless.is_lost =
-            protocol.is_vacant() && !report.lossless.is_in_sync && !report.activity.is_starting;
+        report.lossless.is_in_sync = self.member.is_in_sync();
+        if protocol.is_served(now) {
+            report.lossless.service = report::Service::Served;
+        } else if protocol.is_vacant()
+            && !report.lossless.is_in_sync
+            && !report.activity.is_starting
+        {
+            report.lossless.service = report::Service::Lost;
+        }
         report.lossless.copies =
             record.members.iter().map(|member| member.identity.name()).collect();
         report.lossless.witnesses = record.witnesses().to_vec();
-        report.lossless.current_witnesses = self.lossless.current_witnesses(now).to_vec();
+        report.lossless.current_witnesses =
+            self.member.get().lossless.current_witnesses(now).to_vec();
         report.lossless.is_changing_witnesses =
             protocol.tenure().is_some_and(Tenure::is_changing_witnesses);
     }
@@ -202,8 +221,7 @@ impl Node {
         let failed = others.filter(|node| node.fail || node.pfail || node.no_address);
         report.cluster.failed_nodes = failed.map(|node| node.id.to_string()).collect();
         report.cluster.cluster_ports = vec![me.at.port, me.at.bus_port];
-        let lowest_slot = topology.owners.iter().position(|owner| *owner != UNASSIGNED);
-        if !lowest_slot.is_some_and(|slot| topology.is_mine(slot as u16)) {
+        if !topology.runs.first().is_some_and(|lowest| topology.is_mine(lowest.first)) {
             report.activity.is_leader = false;
         }
     }
@@ -215,13 +233,16 @@ impl Node {
             let id = member.identity.node_id.as_ref().and_then(|id| NodeId::parse(id.as_bytes()));
             id.zip(with_slots.as_ref()).is_some_and(|(id, nodes)| nodes.contains(&id))
         };
-        let records = self.witness.live_records();
+        let records = self.member.get().witness.live_records();
         let slotless = records.filter(|record| !record.members.iter().any(has_slots));
         slotless.map(|record| record.shard).collect()
     }
 
     /// The next step or the problem, unless the deployment is as declared.
     pub fn deployment_state(&self, now: Now) -> Option<String> {
+        if self.member.is_absent() {
+            return None;
+        }
         let (state, text) = self.deployment_status(now);
         (state != State::Ok).then(|| text.into())
     }
@@ -229,7 +250,7 @@ impl Node {
     /// The manager's status, unless this node still answers CLUSTERDOWN, as it does for a moment
     /// after the founding. Scripts begin to write when they see the state `ok`.
     fn deployment_status(&self, now: Now) -> (State, &str) {
-        let status = self.manager.status(now.mono);
+        let status = self.member.get().manager.status(now.mono);
         let topology = self.clustering.as_ref().and_then(ClusterState::topology);
         if status.state == State::Ok && topology.is_some_and(|topology| !topology.ok) {
             return (State::Changing, "Waiting for this node's cluster_state to become ok");
@@ -245,7 +266,7 @@ impl Node {
             field("deployment_id", &id);
         }
         // Unsaved ones too: without them, a tool would take the new ID for another deployment's.
-        if let Some(member) = self.lossless.membership().filter(|own| !own.former_ids.is_empty()) {
+        if let Some(member) = self.member.membership().filter(|own| !own.former_ids.is_empty()) {
             let ids: Vec<String> = member.former_ids.iter().map(ToString::to_string).collect();
             field("deployment_former_ids", &ids.join(","));
         }
@@ -255,8 +276,11 @@ impl Node {
         }
         field("deployment_role", &role_name(&own));
         field("deployment_ready", &u8::from(!self.awaits_place() && !own.is_superseded));
-        let manager =
-            if self.manager.is_managing() { Some(&own) } else { self.manager.announced(now.mono) };
+        let manager = if self.member.get().manager.is_managing() {
+            Some(&own)
+        } else {
+            self.member.get().manager.announced(now.mono)
+        };
         if let Some(address) = manager.and_then(|manager| manager.address.as_ref()) {
             field("deployment_manager", address);
         }
@@ -264,7 +288,7 @@ impl Node {
         if let Some(text) = self.deployment_state(now) {
             field("deployment_step", &text);
         }
-        if let Some(peer) = self.manager.rejected_by() {
+        if let Some(peer) = self.member.get().manager.rejected_by() {
             field("deployment_rejected_by", peer);
         }
         if self.has_deployment_settings() {
@@ -292,7 +316,7 @@ impl Node {
         if !names.is_empty() {
             field("deployment_settings_differing", &names.join(", "));
         }
-        let (logs, bytes) = self.reply_table.size();
+        let (logs, bytes) = self.member.get().reply_table.size();
         field("deployment_reply_logs", &logs);
         field("deployment_reply_log_bytes", &bytes);
         field("deployment_hash_seed", &if self.has_shared_hash_seed() { "shared" } else { "own" });
@@ -303,7 +327,8 @@ impl Node {
         let is_related = |peer: &&Report| {
             own.shares_deployment(peer) || own.supersedes(peer) || peer.supersedes(own)
         };
-        let reports = self.manager.all_reports().map(|(_, report)| report).filter(is_related);
+        let reports =
+            self.member.get().manager.all_reports().map(|(_, report)| report).filter(is_related);
         let related = reports.filter_map(|peer| peer.address.as_ref());
         related.chain(self.peer_reports().map(|(address, _)| address)).collect()
     }

@@ -1,0 +1,36 @@
+//! Which hash seed the keyspace has: the directive's, the deployment's, or this server's own.
+
+use crate::hash_seed;
+use crate::node::Node;
+
+impl Node {
+    /// The seed that the keyspace should have.
+    pub(crate) fn hash_seed(&self) -> &str {
+        let configured = Some(self.config.hash_seed.as_str()).filter(|seed| !seed.is_empty());
+        configured.or(self.shared.get().hash_seed()).unwrap_or(&self.own_hash_seed)
+    }
+
+    /// Whether a cursor of this server is valid on the others.
+    pub(crate) fn has_shared_hash_seed(&self) -> bool {
+        let is_shared =
+            !self.config.hash_seed.is_empty() || self.shared.get().hash_seed().is_some();
+        is_shared && self.data.keyspace.hasher() == hash_seed::hasher(self.hash_seed())
+    }
+
+    /// Gives the keyspace that seed, if nothing depends on its present one. A server with keys
+    /// takes it at its next restart or full sync.
+    pub(crate) fn follow_hash_seed(&mut self) {
+        let hasher = hash_seed::hasher(self.hash_seed());
+        if hasher != self.data.keyspace.hasher()
+            && self.data.keyspace.is_empty()
+            && !self.files.is_loading()
+            && self.primary_link.diskless_load_state().is_none()
+            && !self.is_migrating_slots()
+            && self.sessions.iter().all(|session| session.transaction.watched.is_empty())
+        {
+            self.data.keyspace.set_hasher(hasher);
+            // The last writes are known by the hashes of their keys.
+            self.member.record_change();
+        }
+    }
+}
