@@ -48,6 +48,8 @@ pub struct Facts<'f> {
     pub may_found: bool,
     /// Writes are paused, perhaps for a failover that will wait for the end of the lease.
     pub is_paused: bool,
+    /// A long script is running, whose writes the replicas have yet to apply.
+    pub runs_script: bool,
     /// The state of its disk.
     pub disk: Disk,
 }
@@ -76,6 +78,7 @@ impl<'f> Facts<'f> {
             needs_shard: false,
             may_found: false,
             is_paused: false,
+            runs_script: false,
             disk: Disk::default(),
         }
     }

@@ -3,6 +3,10 @@
 //! Each server judges only itself. A sick primary asks to be replaced, and a replica does that only
 //! if it is healthier (`protocol/replacement.rs`), so a fault of all hosts causes no failover.
 
+mod load;
+
+use crate::rule::Rule;
+use load::Load;
 use machine::{Instant, Span};
 use std::fmt;
 
@@ -98,19 +102,42 @@ pub(crate) struct Health {
     disk: Waits,
     /// In the order of the record.
     witnesses: Vec<Waits>,
+    load: Load,
     observed: Instant,
 }
 
 impl Health {
     /// `witnesses`: how long the server has been waiting for the reply of each.
-    pub(crate) fn observe(&mut self, disk: Disk, witnesses: &[Span], lease: Span, now: Instant) {
+    pub(crate) fn observe(
+        &mut self,
+        disk: Disk,
+        witnesses: &[Span],
+        runs_script: bool,
+        lease: Span,
+        now: Instant,
+    ) {
         let elapsed = now.since(std::mem::replace(&mut self.observed, now));
         self.has_failed_disk = disk.has_failed;
-        self.disk.observe(disk.wait, elapsed, SLOW_DISK.max(tolerance(lease)), now);
+        let slow_waits =
+            self.disk.observe(disk.wait, elapsed, SLOW_DISK.max(tolerance(lease)), now);
+        self.disk.count(slow_waits, now);
+        self.load.observe(runs_script, elapsed, now);
+        let is_loaded = self.is_loaded();
         self.witnesses.resize_with(witnesses.len(), Waits::default);
         for (waits, wait) in self.witnesses.iter_mut().zip(witnesses) {
-            waits.observe(*wait, elapsed, tolerance(lease), now);
+            let slow_waits = waits.observe(*wait, elapsed, tolerance(lease), now);
+            waits.count(slow_waits.filter(|_| !is_loaded), now);
         }
+    }
+
+    /// Sets when the next observation is due, so that a late one shows the server's load.
+    pub(crate) fn expect_observation(&mut self, due: Instant) {
+        self.load.expect_step(due);
+    }
+
+    /// Whether the waits for the witnesses say nothing about the network.
+    fn is_loaded(&self) -> bool {
+        self.load.is_high() && Rule::Load.applies()
     }
 
     /// One bad host or link affects only one witness. If most are slow, this server is to blame,
@@ -146,14 +173,14 @@ impl Health {
             !self.sickness().is_some_and(Sickness::is_disk_down)
         } else {
             let has_waited = self.are_most_witnesses(|waits| waits.count > 0);
-            !self.has_failed_disk && self.disk.count == 0 && !has_waited
+            !self.has_failed_disk && self.disk.count == 0 && !has_waited && !self.is_loaded()
         }
     }
 
-    /// Whether the network has just been slow, so that a late replica may not be to blame.
+    /// Whether the witnesses have just been slow, so that a late replica may not be to blame.
     pub(crate) fn doubts_network(&self, now: Instant) -> bool {
         self.are_most_witnesses(|waits| {
-            waits.count > 0 && now.since(waits.last_slow) < Span::secs(1)
+            waits.last_seen_slow.is_some_and(|seen| now.since(seen) < Span::secs(1))
         })
     }
 
@@ -174,25 +201,37 @@ struct Waits {
     /// How often it has been counted.
     weight: u32,
     count: u32,
+    /// When a wait that counts was last slow, and when any was.
     last_slow: Instant,
+    last_seen_slow: Option<Instant>,
 }
 
 impl Waits {
     /// A wait is slow only if it was suspect at the previous observation and has gone on since. The
     /// server reads all completions in between, so its own long command is not taken for a wait.
-    fn observe(&mut self, wait: Span, elapsed: Span, limit: Span, now: Instant) {
+    /// If the wait is slow, returns how much more it weighs than before.
+    fn observe(&mut self, wait: Span, elapsed: Span, limit: Span, now: Instant) -> Option<u32> {
         let goes_on = self.is_suspect && wait.0 >= self.current.0 + elapsed.0;
         let weight =
             if goes_on { (wait.0 / limit.0).min(u64::from(SINGLE_WAIT)) as u32 } else { 0 };
+        let added = (weight > 0).then(|| weight.saturating_sub(self.weight));
         if weight > 0 {
-            self.count = self.count.saturating_add(weight.saturating_sub(self.weight));
-            self.last_slow = now;
-        } else if now.since(self.last_slow) > MEMORY {
-            self.count = 0;
+            self.last_seen_slow = Some(now);
         }
         self.current = wait;
         self.is_suspect = wait.0 > limit.0 / 3;
         self.weight = weight;
+        added
+    }
+
+    /// Counts the result of an observation.
+    fn count(&mut self, added: Option<u32>, now: Instant) {
+        if let Some(added) = added {
+            self.count = self.count.saturating_add(added);
+            self.last_slow = now;
+        } else if now.since(self.last_slow) > MEMORY {
+            self.count = 0;
+        }
     }
 }
 
@@ -207,7 +246,7 @@ mod tests {
         for duration in operations {
             for wait in (interval..=*duration).step_by(interval as usize) {
                 let disk = Disk { has_failed: false, wait: Span::millis(wait) };
-                health.observe(disk, &[], LEASE, health.observed + Span::millis(interval));
+                health.observe(disk, &[], false, LEASE, health.observed + Span::millis(interval));
             }
         }
         health
@@ -242,9 +281,49 @@ mod tests {
             {
                 let mut waits = [Span(0); 3];
                 waits[witness] = Span::millis(wait);
-                health.observe(Disk::default(), &waits, LEASE, health.observed + Span::millis(20));
+                health.observe(
+                    Disk::default(),
+                    &waits,
+                    false,
+                    LEASE,
+                    health.observed + Span::millis(20),
+                );
             }
             assert_eq!(health.sickness(), sickness);
+        }
+    }
+
+    /// Observes a server every 20 ms while all witnesses take 300 ms to reply.
+    fn wait_for_witnesses(health: &mut Health) {
+        for wait in (20..=300).step_by(20).chain([0]) {
+            let now = health.observed + Span::millis(20);
+            health.expect_observation(now);
+            health.observe(Disk::default(), &[Span::millis(wait); 3], false, LEASE, now);
+        }
+    }
+
+    #[test]
+    fn witnesses_that_apply_this_servers_work_are_not_taken_for_a_slow_network() {
+        for (removed, runs_script) in
+            [None, Some(Rule::Load)].into_iter().flat_map(|rule| [(rule, false), (rule, true)])
+        {
+            crate::rule::REMOVED.set(removed);
+            let mut health = Health::default();
+            for _ in 0..5 {
+                // A long command delays the observation, and a script does not.
+                let now = health.observed + Span::millis(200);
+                health.expect_observation(if runs_script { now } else { health.observed });
+                health.observe(Disk::default(), &[Span(0); 3], runs_script, LEASE, now);
+                wait_for_witnesses(&mut health);
+            }
+            assert_eq!(health.sickness(), removed.map(|_| Sickness::NetworkSlow));
+            assert!(health.doubts_network(health.observed));
+            assert!(!health.is_better_than(Sickness::NetworkSlow));
+            // The same waits count once the work has ended.
+            for _ in 0..5 {
+                wait_for_witnesses(&mut health);
+            }
+            assert_eq!(health.sickness(), Some(Sickness::NetworkSlow));
         }
     }
 

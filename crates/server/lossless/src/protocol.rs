@@ -472,7 +472,8 @@ impl Protocol {
         }
         self.commit(facts, now);
         let witnesses = self.record.as_ref().map(|record| self.views.waits(record, now));
-        self.health.observe(facts.disk, &witnesses.unwrap_or_default(), self.lease, now);
+        let witnesses = witnesses.unwrap_or_default();
+        self.health.observe(facts.disk, &witnesses, facts.runs_script, self.lease, now);
         self.read_relayed_request(now);
         let is_linked = matches!(facts.role, Role::Replica { is_linked: true, .. });
         self.watches_lease = matches!(facts.role, Role::Replica { watches_lease: true, .. });
@@ -495,6 +496,7 @@ impl Protocol {
         };
         self.update_presence(facts, now);
         self.update_contacts(now);
+        self.health.expect_observation(now + self.poll_period(facts.has_held_replies, now));
         event
     }
 

@@ -54,6 +54,8 @@ pub enum Rule {
     Healthier,
     /// A slow primary asks to be replaced only while its fault goes on.
     Ongoing,
+    /// A wait for the witnesses that a server's own work explains does not make it sick.
+    Load,
 }
 
 #[cfg(test)]

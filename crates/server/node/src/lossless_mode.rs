@@ -118,6 +118,7 @@ pub(crate) struct Situation {
     pub(crate) needs_shard: bool,
     pub(crate) may_found: bool,
     pub(crate) is_paused: bool,
+    pub(crate) runs_script: bool,
     pub(crate) disk: Disk,
 }
 
@@ -716,6 +717,7 @@ impl LosslessMode {
             needs_shard: situation.needs_shard,
             may_found: situation.may_found,
             is_paused: situation.is_paused,
+            runs_script: situation.runs_script,
             disk: situation.disk,
         };
         (&mut self.protocol, facts)

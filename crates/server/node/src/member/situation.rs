@@ -48,6 +48,7 @@ impl Node {
             needs_shard: self.requirement() == Requirement::Shard,
             may_found: self.may_found_shard(now.mono),
             is_paused: self.pause.stops_stream(),
+            runs_script: self.scripting.paused().is_some(),
             disk: self.disk(now.mono),
         }
     }
