@@ -97,6 +97,49 @@ fn a_running_primary_gets_the_defaults_and_a_proxy_port_and_returns() {
 }
 
 #[test]
+fn a_proxy_port_leads_to_the_servers_and_a_chained_replica_is_named() {
+    let servers = replicated("");
+    let (port, proxy) = (servers[0].port, ports::reserve_range(3));
+    lossless(&format!("enable --proxy-port {proxy}"), port, ON);
+    let chained = replica(Program::Holdfast, &servers[0]);
+    wait_until("it names the remedy", || {
+        chained.client().line("INFO replication").contains("run holdfast lossless enable")
+    });
+    chained.client().ok(&format!("REPLICAOF 127.0.0.1 {}", servers[1].port));
+    wait_until("it is chained", || servers[1].client().info("connected_slaves") == "1");
+    let output = lossless("enable", chained.port, ON);
+    assert!(output.contains(&format!("{} has not been added", local(chained.port))), "{output}");
+    drop(chained);
+    wait_until("the replica has gone", || servers[1].client().info("connected_slaves") == "0");
+
+    expect(proxy + 1, "SET through proxy", "+OK");
+    let output = lossless("disable", proxy + 1, OFF);
+    assert!(output.contains(&local(port)) && !output.contains(&local(proxy + 1)), "{output}");
+    expect(port, "SET directly 1", "+OK");
+}
+
+#[test]
+fn a_disable_that_has_left_the_primary_without_a_majority_can_be_completed() {
+    let servers = replicated("user app on >secret ~* +@all");
+    let port = servers[0].port;
+    lossless("enable", port, ON);
+    servers[0].client().ok("ACL SETUSER app >other");
+    for server in &servers {
+        server.client().ok("CONFIG SET deployment-paused yes");
+    }
+    for replica in &servers[1..] {
+        replica.client().ok("LOSSLESS FORGET");
+    }
+    wait_until("the primary doubts its users", || {
+        let mut app = servers[0].client();
+        app.line("AUTH app secret");
+        app.line("CONFIG GET port").starts_with("-LOADING")
+    });
+    lossless("disable", port, OFF);
+    expect(port, "SET again 1", "+OK");
+}
+
+#[test]
 fn a_pair_needs_an_empty_third_server_and_takes_in_a_later_replica() {
     let mut primary = primary();
     let second = replica(Program::Holdfast, &primary);

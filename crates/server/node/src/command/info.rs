@@ -130,6 +130,9 @@ impl Node {
                 self.deployment_section(now, &mut field);
                 field("deployment_min_replicas", &self.min_replicas());
                 field("deployment_backups", &self.replica_links.backups());
+                if asking.is_some_and(|session| session.modes.is_proxied) {
+                    field("deployment_proxied", &1);
+                }
             }
             _ => self.keyspace_section(now, &mut field),
         }

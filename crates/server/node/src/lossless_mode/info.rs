@@ -150,7 +150,8 @@ impl LosslessMode {
     fn exclusion(&self) -> Option<&'static str> {
         let tainted = "It has local writes or evictions. With replica-read-only yes and \
                        replica-ignore-maxmemory yes, it resyncs and joins";
-        let declined = "It has received LOSSLESS FORGET. With CONFIG SET lossless yes, it joins";
+        let declined = "It is not a member of its primary's deployment. To add it, run holdfast \
+                        lossless enable";
         if self.is_enrolled() {
             self.is_tainted().then_some(tainted)
         } else {

@@ -136,10 +136,12 @@ impl Node {
     ) -> bool {
         // Only a removed server can have a revoked password of this user, and it should be stopped.
         let may_stop = is_safe_shutdown(spec, args, self.config.is_persistent());
-        let may_leave = spec.id == CommandId::LosslessForget && self.is_being_dissolved();
         let is_allowed = is_diagnostic(spec, args)
             || is_discovery(spec) && !self.shared.may_override_users()
-            || session.modes.is_own_user && (may_stop || may_leave)
+            || session.modes.is_own_user && may_stop
+            // That user may then send LOSSLESS FORGET, after which the server trusts all users. The
+            // tool needs the other commands to complete a run that was interrupted.
+            || session.modes.is_own_user && self.is_being_dissolved()
             // The server cannot verify its users before the script has ended.
             || self.scripting.paused().is_some() && is_script_remedy(spec)
             || is_trust(spec, args);

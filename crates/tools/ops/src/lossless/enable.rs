@@ -65,6 +65,7 @@ impl Conversion<'_> {
         // What has been changed is saved even if a later step has failed.
         let saved = self.save(&servers).map(|unsaved| self.warn_of_unsaved(&unsaved, &declaration));
         changed.and(saved)?;
+        self.warn_of_chained(&servers);
         if self.deployment.kind == Kind::Sentinel {
             (self.report)(&format!(
                 "The servers now answer Sentinel clients for '{}' too. Point the clients to {}, \
@@ -235,6 +236,24 @@ impl Conversion<'_> {
             (self.report)(&format!("Proxy ports: {}", addresses.join(" ")));
         }
         Ok(())
+    }
+
+    /// Names the replicas of replicas, which a failover makes of those outside the deployment.
+    fn warn_of_chained(&self, servers: &[&Node]) {
+        let nodes = &self.deployment.nodes;
+        for shard in self.deployment.serving() {
+            for node in shard.replicas.iter().map(|index| &nodes[*index]) {
+                let is_chained = node.primary.is_some_and(|primary| primary != shard.primary);
+                if is_chained && servers.iter().all(|server| server.address != node.address) {
+                    self.warn(&format!(
+                        "{} has not been added, because it replicates from another replica. To add \
+                         it, make it a replica of {} and run this command again.",
+                        node.name(),
+                        nodes[shard.primary].name()
+                    ));
+                }
+            }
+        }
     }
 
     fn warn_of_unsaved(&self, unsaved: &[&Node], declaration: &Declaration) {

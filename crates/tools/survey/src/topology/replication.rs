@@ -56,13 +56,21 @@ fn distinct(seed: &Address, samples: &Samples) -> Vec<Node> {
             nodes.push(new);
             continue;
         };
-        if known.error.is_some() && new.error.is_none() {
+        if new.error.is_none()
+            && (known.error.is_some() || is_proxy_port(known) && !is_proxy_port(&new))
+        {
             std::mem::swap(known, &mut new);
         }
         known.aliases.extend(new.aliases.into_iter().chain([new.address]));
     }
     nodes.sort_by(|a, b| a.address.cmp(&b.address));
     nodes
+}
+
+/// Whether a proxy has led to this reading. A proxy port is no address for its primary: changes
+/// that are sent there apply to all servers, and it closes when its own server leaves.
+fn is_proxy_port(node: &Node) -> bool {
+    node.reading().is_some_and(|reading| reading.info.field("deployment_proxied") == Some("1"))
 }
 
 /// A node's role and primary: by its own last reading, or else by the server that lists it.
