@@ -83,10 +83,12 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
     let timeout = Duration::from_secs(options.timeout.into());
     let (master, needs_one) =
         (options.master.as_deref(), !matches!(options.action, Action::Status | Action::Wait));
-    let survey = || {
-        let mut deployment = survey::survey(&seed, &access);
+    let survey_from = |seed: &Address| {
+        let mut deployment = survey::survey(seed, &access);
         deployment.select(master, needs_one).map(|()| deployment).map_err(Error::Refused)
     };
+    let survey = || survey_from(&seed);
+    let mut final_seed = seed.clone();
     match options.action {
         Action::Status => {}
         Action::Wait => {
@@ -115,13 +117,17 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
             let mut conversion = Conversion::new(&seed, &access, &report);
             conversion.timeout = timeout;
             conversion.deployment.select(master, needs_one).map_err(Error::Refused)?;
+            // The seed may be a proxy port, which `disable` closes.
+            if let Some(index) = conversion.deployment.find(&seed) {
+                final_seed = conversion.deployment.nodes[index].address.clone();
+            }
             match options.action {
                 Action::Enable => conversion.enable(&settings)?,
                 _ => conversion.disable()?,
             }
         }
     }
-    let deployment = survey()?;
+    let deployment = survey_from(&final_seed)?;
     let mut risks = crate::doctor::risks(&deployment);
     risks.retain(|risk| risk.check.starts_with("lossless") || risk.check == "unreachable");
     if options.json {

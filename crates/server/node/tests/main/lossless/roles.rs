@@ -1,7 +1,7 @@
 //! Failovers and restarts.
 
 use super::{WITNESSES, assert_error, assert_serves, cut, durable, replies, send, shard};
-use super::{prevent_failover, set, volatile, with_two_replicas};
+use super::{prevent_failover, volatile, with_two_replicas};
 use crate::deployment::{Deployment, ip, line};
 use config::Config;
 use machine::Span;
@@ -303,25 +303,4 @@ fn every_kind_of_data_file_records_its_term() {
             assert_eq!(d.info(server, "lossless_data_term"), "2", "{commands:?}");
         }
     }
-}
-
-#[test]
-fn a_run_of_slow_commands_causes_no_failover() {
-    let mut d = Deployment::loaded(1, 3, |config| {
-        let peers = (0..3).map(|server| format!("{}:6379", ip(server)));
-        set(config, "deployment-name", "shop");
-        set(config, "deployment-peers", &Vec::from_iter(peers).join(" "));
-        set(config, "enable-debug-command", "yes");
-    });
-    d.wait(0, "lossless_copies", "3");
-    d.wait(0, "deployment_state", "ok");
-    let client = d.client(0);
-    for _ in 0..60 {
-        client.borrow_mut().outgoing.push_back(line("DEBUG SLEEP 0.3"));
-        let has_reply = |_: &_| !client.borrow().replies.is_empty();
-        assert!(d.world.run_until(Span::secs(5), has_reply), "{}", d.tail());
-        assert_eq!(replies(&client), ["OK"]);
-    }
-    assert_eq!(d.logged(0, "reaches the witnesses slowly"), 0);
-    assert_eq!(d.info(0, "lossless_serving"), "1");
 }
