@@ -117,8 +117,9 @@ impl OptionalMember {
         self.setup.keeper = Some(keeper);
     }
 
+    /// Whether the server has met no deployment.
     #[inline]
-    fn is_absent(&self) -> bool {
+    pub(crate) fn is_absent(&self) -> bool {
         self.member.is_none()
     }
 

@@ -587,6 +587,9 @@ impl Node {
         let result = &result;
         match FileOwner::of(ticket) {
             FileOwner::Unawaited => {}
+            // A starting server drops an unused member while its state file is being closed.
+            FileOwner::Lossless | FileOwner::Witness | FileOwner::TrustCode
+                if self.member.is_absent() => {}
             FileOwner::ConfigRewrite => self.rewrite_step(ticket, result, out),
             FileOwner::AclFile => self.acl.files.file_done(ticket, result, out),
             FileOwner::OomScore => self.oom_step(ticket, result, out),

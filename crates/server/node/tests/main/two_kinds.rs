@@ -56,3 +56,14 @@ fn a_replica_that_had_local_writes_resyncs_before_it_joins_the_in_sync_set() {
     assert_eq!(d.ask(1, "GET local"), "(null)");
     assert_eq!(d.logged(2, "this replica has had local writes"), 0);
 }
+
+#[test]
+fn a_server_whose_state_file_has_no_state_starts_as_an_asynchronous_one() {
+    let mut d = Deployment::new(1, 1);
+    let empty = ::lossless::State::default().to_string();
+    d.world.write_file(d.hosts[0], "lossless-6379.conf", empty.as_bytes());
+    d.restart(0);
+    d.wait(0, "loading", "0");
+    assert_eq!(d.ask(0, "SET key 1"), "OK");
+    assert_eq!(d.info(0, "lossless"), "off");
+}
