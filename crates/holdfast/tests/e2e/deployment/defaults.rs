@@ -111,14 +111,19 @@ fn users_change_on_all_servers_through_any_client_port() {
 
 #[test]
 fn the_last_server_can_leave_a_paused_deployment_after_its_peers() {
-    let set = Deployment::start(3, "lossless-lease 3000");
+    let set = Deployment::start(3, "lossless-lease 3000\nuser app on >secret ~* +@all");
     set.configure(&["deployment-paused", "yes"]);
     let last = set.with_role("replica")[0];
     let port = set.servers[last].port;
     for index in (0..3).filter(|index| *index != last) {
         expect(set.servers[index].port, "LOSSLESS FORGET", "OK");
     }
-    wait_until("it has no majority", || query(port, "CONFIG GET dir").is_err());
+    let mut app = testkit::client::Client::connect(port);
+    wait_until("it has no majority", || {
+        app.line("AUTH app secret");
+        app.line("CONFIG GET dir").starts_with("-LOADING")
+    });
+    assert!(app.line("LOSSLESS FORGET").starts_with("-LOADING"));
     expect(port, "LOSSLESS FORGET", "OK");
     expect(port, "INFO deployment", "deployment_role:none");
 }
