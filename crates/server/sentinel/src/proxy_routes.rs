@@ -15,9 +15,12 @@ pub(crate) struct Routes {
 }
 
 fn route(group: &Group, admission: &Admission) -> Route {
-    // By IP address: the port keeps working when the primary's name stops resolving.
+    // By IP address: the port keeps working when the primary's name stops resolving. Until
+    // the address is known, the route has no target and its clients wait. A route by name would
+    // change a moment later, which disconnects them.
     let address = group.address();
-    let target = Target { host: address.announced_host(false).into(), port: address.port };
+    let port = if address.ip.is_empty() { 0 } else { address.port };
+    let target = Target { host: address.ip.clone(), port };
     // A password of the servers protects the port, whether or not the Sentinel has one.
     let private_only = admission.private_only && group.settings.login.password.is_empty();
     let (name, port) = (group.name.clone(), group.settings.proxy_port);

@@ -1,9 +1,10 @@
 //! Commands that clients and peer Sentinels send to a Sentinel, and their effect on its
 //! configuration file.
 
+use connector::{Route, Target};
 use machine::{
-    Action, ChildStatus, ConnId, Event, FileError, FileErrorKind, FileOp, FileOutput, Instant,
-    Machine, Now, Out, Peer, Span, Stopwatch, Ticket, Token,
+    Action, Address, ChildStatus, ConnId, Event, FileError, FileErrorKind, FileOp, FileOutput,
+    Instant, Machine, Now, Out, Peer, Span, Stopwatch, Ticket, Token,
 };
 use sentinel::{Sentinel, ServerConfig, Settings, Setup, Words};
 
@@ -18,6 +19,8 @@ struct Bench {
     asked: Vec<(Ticket, FileOp)>,
     probed: Vec<Ticket>,
     lookups: Vec<Token>,
+    /// The targets of the routes that the proxy has been sent.
+    targets: Vec<Target>,
     exited: bool,
     file: Vec<u8>,
 }
@@ -33,7 +36,8 @@ impl Bench {
         let ours = text.lines().filter_map(|line| line.strip_prefix("sentinel "));
         let words = |line: &str| line.split(' ').map(|word| word.into()).collect();
         let lines: Vec<Words> = ours.map(words).collect();
-        let place = ServerConfig { port: 26379, ..ServerConfig::default() };
+        let forwarder = Some(Address(1));
+        let place = ServerConfig { port: 26379, forwarder, ..ServerConfig::default() };
         let settings = Settings::read(&lines, &|_| true).expect("settings");
         let mut bench = Bench {
             sentinel: Sentinel::new(Setup { settings, server: place, seed: 7 }),
@@ -42,6 +46,7 @@ impl Bench {
             asked: Vec::new(),
             probed: Vec::new(),
             lookups: Vec::new(),
+            targets: Vec::new(),
             exited: false,
             file: file.into(),
         };
@@ -61,6 +66,9 @@ impl Bench {
                 Action::File { ticket, op } => self.asked.push((ticket, op)),
                 Action::Probe { ticket, .. } => self.probed.push(ticket),
                 Action::Resolve { token, .. } => self.lookups.push(token),
+                Action::Message { message, .. } => {
+                    self.targets.extend(message.downcast::<Route>().map(|route| route.target));
+                }
                 Action::Exit { .. } => self.exited = true,
                 _ => {}
             }
@@ -298,6 +306,21 @@ fn monitor_accepts_a_host_name_only_if_it_resolves() {
         assert_eq!(bench.heard(), reply);
         assert_eq!(bench.ask("SENTINEL get-master-addr-by-name db"), address);
     }
+}
+
+#[test]
+fn a_proxy_port_has_no_target_until_the_primary_is_resolved() {
+    let mut bench = Bench::with(
+        b"sentinel resolve-hostnames yes\nsentinel monitor db db.example 6379 2\n\
+          sentinel proxy-port db 6380\n",
+    );
+    bench.call(Event::Wake);
+    for token in std::mem::take(&mut bench.lookups) {
+        bench.call(Event::Resolved { token, addresses: &[[10, 0, 0, 1].into()] });
+    }
+    bench.call(Event::TurnEnd { units: 1 });
+    let targets = bench.targets.iter().map(|target| (target.host.as_str(), target.port));
+    assert_eq!(Vec::from_iter(targets), [("", 0), ("10.0.0.1", 6379)]);
 }
 
 #[test]
