@@ -210,9 +210,10 @@ impl Cluster {
         }
         self.finish_promotion(now, out);
         self.drop_given_up_members(out);
-        self.confirm_takeover(now, out);
         self.advance_recovery(now, out);
         self.finish_stepdowns(now);
+        // After the steps that remove voters, so that the lease below needs the same majority.
+        self.confirm_takeover(now, out);
         if self.view_is_stale() {
             self.slots.retarget_open_slots(&self.members);
         }
