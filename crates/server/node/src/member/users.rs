@@ -139,8 +139,8 @@ impl Node {
         let is_allowed = is_diagnostic(spec, args)
             || is_discovery(spec) && !self.shared.may_override_users()
             || session.modes.is_own_user && may_stop
-            // That user may then send LOSSLESS FORGET, after which the server trusts all users. The
-            // tool needs the other commands to complete a run that was interrupted.
+            // An interrupted `lossless disable` needs more than LOSSLESS FORGET to finish. Allowing
+            // all commands adds no power: after LOSSLESS FORGET, the server trusts all its users.
             || session.modes.is_own_user && self.is_being_dissolved()
             // The server cannot verify its users before the script has ended.
             || self.scripting.paused().is_some() && is_script_remedy(spec)
