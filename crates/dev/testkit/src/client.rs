@@ -96,10 +96,22 @@ impl Client {
         })
     }
 
-    /// Waits until a field of INFO has this value.
+    /// Waits until a field of INFO exists and has this value.
     #[track_caller]
-    pub fn wait_for_info(&mut self, field: &str, value: &str) {
-        wait_until(&format!("INFO has {field}:{value}"), || self.info(field) == value);
+    pub fn wait_for_info(&mut self, name: &str, value: &str) {
+        wait_until(&format!("INFO has {name}:{value}"), || {
+            field(&self.call(&["INFO", "everything"]), name) == Some(value)
+        });
+    }
+
+    /// Waits until a field of INFO exists and contains this text. Fields such as `slave0` appear
+    /// late, so a wait must not read them with [`Client::info`].
+    #[track_caller]
+    pub fn wait_for_info_text(&mut self, name: &str, text: &str) {
+        wait_until(&format!("{name} of INFO contains {text}"), || {
+            let info = self.call(&["INFO", "everything"]);
+            field(&info, name).is_some_and(|value| value.contains(text))
+        });
     }
 
     /// Repeats a line until it gets this reply.

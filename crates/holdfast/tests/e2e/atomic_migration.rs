@@ -570,10 +570,7 @@ fn reshard_stops_if_another_job_moves_a_part_of_its_slots() {
     ok(&pair.target, "CLIENT PAUSE 600000 WRITE");
     ok(&pair.source, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE 3 3 NODE {}", id(&pair.target)));
     let mut tool = reshard(&pair, "--slots 10");
-    wait_until("the tool is rejected", || {
-        let stats = client(&pair.source).info("cmdstat_cluster|migrateslots");
-        stats.contains("failed_calls=1")
-    });
+    client(&pair.source).wait_for_info_text("cmdstat_cluster|migrateslots", "failed_calls=1");
     pair.release();
     assert!(!tool.wait().success() && tool.log().contains("Another migration"), "{}", tool.log());
 }

@@ -180,10 +180,9 @@ fn snapshot_data_queued_for_replicas_causes_no_eviction() {
         replica
     });
     let mut both_are = |state: &str| {
-        wait_until(state, || {
-            let both = client.infos(["slave0", "slave1"]);
-            both.iter().all(|one| one.contains(&format!("state={state}")))
-        });
+        for replica in ["slave0", "slave1"] {
+            client.wait_for_info_text(replica, &format!("state={state}"));
+        }
     };
     both_are("wait_bgsave");
     server.client().line("CONFIG SET repl-diskless-sync-delay 0");

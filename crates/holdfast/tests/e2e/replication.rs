@@ -22,10 +22,7 @@ fn monitor_on_a_replica_shows_replicated_commands() {
 fn the_replication_link_uses_the_configured_source_address() {
     let primary = Server::with(&["--bind", "0.0.0.0", "--protected-mode", "no"]);
     let replica = replica_of(&primary, &["--bind-source-addr", "127.0.0.2", "--repl-timeout", "5"]);
-    let mut client = primary.client();
-    wait_until("the replica comes from there", || {
-        client.info("slave0").starts_with("ip=127.0.0.2,")
-    });
+    primary.client().wait_for_info_text("slave0", "ip=127.0.0.2,");
     let log = replica.dir.log();
     assert!(log.contains("repl-timeout (5) is not larger than repl-ping-replica-period (10)"));
 }

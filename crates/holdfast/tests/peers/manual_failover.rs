@@ -121,9 +121,7 @@ fn errors_and_states_are_those_of_redis() {
             ask(&primary, words);
         }
         replicate_from(&replica, primary.port);
-        wait_until("the replica is online", || {
-            primary.client().info("slave0").contains("state=online")
-        });
+        primary.client().wait_for_info_text("slave0", "state=online");
         for words in INVALID_ON_A_PRIMARY {
             ask(&primary, words);
         }
