@@ -63,6 +63,18 @@ impl Slots {
         Slots::merged([&self.runs[..], &other.runs].concat())
     }
 
+    /// The union of any number of sets.
+    pub fn union_of<'s>(sets: impl IntoIterator<Item = &'s Slots>) -> Slots {
+        Slots::merged(sets.into_iter().flat_map(|set| &set.runs).copied().collect())
+    }
+
+    /// Whether each of the 16384 slots is in exactly one of the sets.
+    pub fn is_partition<'s>(sets: impl IntoIterator<Item = &'s Slots>) -> bool {
+        let sets = Vec::from_iter(sets);
+        sets.iter().map(|set| set.len()).sum::<usize>() == SLOTS
+            && Slots::union_of(sets) == Slots::all()
+    }
+
     /// The set difference.
     pub fn without(&self, other: &Slots) -> Slots {
         self.complement().union(other).complement()
@@ -132,6 +144,16 @@ mod tests {
         assert_eq!(inside, slots.iter().collect::<Vec<_>>());
         assert_eq!(Slots::all().without(&slots).len(), SLOTS - 5);
         assert!(Slots::default().is_empty() && !Slots::all().is_empty());
+    }
+
+    #[test]
+    fn a_partition_has_no_gap_and_no_overlap() {
+        let is_partition =
+            |ranges: [std::ops::Range<u16>; 2]| Slots::is_partition(&ranges.map(Slots::from_iter));
+        assert!(is_partition([100..16384, 0..100]));
+        assert!(!is_partition([0..100, 101..16384]));
+        assert!(!is_partition([0..101, 100..16384]));
+        assert!(!is_partition([0..101, 100..16383]));
     }
 
     #[test]

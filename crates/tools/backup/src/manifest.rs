@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::io;
-use wire::slot::SLOTS;
 
 /// The newest version that is read.
 pub(super) const FORMAT: u64 = 2;
@@ -173,8 +172,7 @@ impl Manifest {
 
     /// Whether each slot is in exactly one snapshot.
     pub(super) fn has_all_slots(&self) -> bool {
-        let slots = || self.shards.iter().flat_map(|shard| shard.slots.iter());
-        slots().count() == SLOTS && slots().collect::<Slots>() == Slots::all()
+        Slots::is_partition(self.shards.iter().map(|shard| &shard.slots))
     }
 
     /// The memory that the source used, if the manifest has it.

@@ -80,9 +80,7 @@ impl Shards {
                 .map_err(|failure| format!("{}: {failure}", name(&primary.address)))?;
         }
         self.has_started = true;
-        let owned = || self.streams().flat_map(|stream| stream.cursor.slots.iter());
-        let is_partition =
-            owned().count() == wire::slot::SLOTS && owned().collect::<Slots>() == Slots::all();
+        let is_partition = Slots::is_partition(self.streams().map(|stream| &stream.cursor.slots));
         is_partition.then_some(()).ok_or_else(|| "slots are being migrated".into())
     }
 
@@ -147,7 +145,7 @@ impl Shards {
         }
         // A shard that has been dissolved never sends its GIVE.
         let linked = self.all.iter().filter(|shard| shard.link.is_some());
-        let polled: Slots = linked.flat_map(|shard| shard.stream.poll.slots.iter()).collect();
+        let polled = Slots::union_of(linked.map(|shard| &shard.stream.poll.slots));
         let is_dissolved = self.all.iter().any(|shard| shard.link.is_none())
             && polled == Slots::all()
             && self.delay == SURVEY_DELAYS[1];

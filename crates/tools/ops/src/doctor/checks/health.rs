@@ -318,7 +318,7 @@ fn unreachable(report: &mut Report<'_>) {
 
 fn slots(report: &mut Report<'_>) {
     let deployment = report.deployment;
-    let covered: Slots = deployment.shards.iter().flat_map(|shard| shard.slots.iter()).collect();
+    let covered = Slots::union_of(deployment.shards.iter().map(|shard| &shard.slots));
     // The manager assigns the slots of a new cluster, and has its own check.
     if covered.len() < wire::slot::SLOTS && !(covered.is_empty() && deployment.is_declared()) {
         let message =
