@@ -7,6 +7,7 @@ mod args;
 mod bitmap;
 mod block;
 mod conditional;
+mod cost;
 mod database;
 mod dump_restore;
 mod expiry;
@@ -36,6 +37,7 @@ mod zset;
 
 pub use args::Args;
 pub use block::{Block, WakeCondition};
+pub use cost::{Cost, Estimator, estimator};
 pub use hash::import_hash;
 pub use object::encoding_name;
 

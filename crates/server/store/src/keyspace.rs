@@ -1,6 +1,7 @@
 //! The keyspace: databases, their hash tables, and the incremental snapshot traversal.
 
 mod slotted;
+mod undo;
 
 use crate::evict::EvictionPool;
 pub use crate::expire::{ExpireCycle, Reclaimed};
@@ -9,6 +10,7 @@ use crate::lazy_free::LazyFreeQueue;
 use crate::random::Random;
 use crate::snapshot::Snapshot;
 use crate::table::{Edit, EntryRef, Hash, Hasher, Table, prefetch};
+use crate::undo_log::Step;
 use crate::value::Extensions;
 use crate::watch::Watched;
 use slotted::Slotted;
@@ -106,6 +108,8 @@ enum SnapshotTable {
     Live(DbSlot),
     /// Detached from the keyspace by a flush.
     Owned(Box<Table>),
+    /// Detached by a flush that may be undone: the undo log's table with this index.
+    InUndoLog(usize),
 }
 
 impl Keyspace {
@@ -294,13 +298,11 @@ impl Keyspace {
             Database::Slotted(_) => None,
         };
         let slots = match &self.databases[db as usize] {
-            Database::Single(_) => &[][..],
-            Database::Slotted(slots) => &slots.tables,
+            Database::Single(_) => None,
+            Database::Slotted(slots) => Some(slots),
         };
-        let slots = slots.iter().enumerate().filter_map(move |(slot, table)| {
-            Some((DbSlot::new(db, slot as u16), table.as_deref()?))
-        });
-        whole.into_iter().chain(slots)
+        let slots = slots.into_iter().flat_map(Slotted::existing);
+        whole.into_iter().chain(slots.map(move |(slot, table)| (DbSlot::new(db, slot), table)))
     }
 
     /// The same without hidden slots.
@@ -400,6 +402,9 @@ impl Keyspace {
     /// Swaps two databases. `now` decides which watched keys have expired.
     pub fn swap(&mut self, a: u32, b: u32, now: u64) {
         self.touch_swapped(a, b, now);
+        if let Some(log) = self.snapshot.recording_undo_log() {
+            log.save_tables(Step::Swap(a, b));
+        }
         self.databases.swap(a as usize, b as usize);
         for db in [a, b] {
             if let Database::Single(table) = &mut self.databases[db as usize] {
@@ -452,6 +457,11 @@ impl Keyspace {
         Keyspace { functions: self.functions.clone(), ..sibling }
     }
 
+    /// Creates one empty database with the same hasher, which the collections in it depend on.
+    pub(crate) fn scratch_database(&mut self) -> Self {
+        Self::empty(1, false, self.hasher, Random::new(self.random.number()))
+    }
+
     /// Replaces the data with a sibling's, in which no slot is hidden. The old data is discarded as
     /// by [`Keyspace::clear`].
     pub fn adopt(&mut self, sibling: Keyspace) {
@@ -478,13 +488,26 @@ impl Keyspace {
 
     fn discard(&mut self, db_slot: DbSlot, table: Box<Table>) {
         let waiting =
-            |item: &&mut SnapshotTable| matches!(item, SnapshotTable::Live(p) if *p == db_slot);
-        match self.walk.iter_mut().find(waiting) {
-            Some(item) => {
+            |item: &SnapshotTable| matches!(item, SnapshotTable::Live(p) if *p == db_slot);
+        let unwalked = self.walk.iter().position(waiting);
+        let Some(log) = self.snapshot.recording_undo_log() else {
+            return self.detach(*table, unwalked);
+        };
+        if let Some(index) = unwalked {
+            self.walk[index] = SnapshotTable::InUndoLog(log.flushed.len());
+        }
+        log.flushed.push(*table);
+        log.save_tables(Step::Flush(db_slot));
+    }
+
+    /// Gives up a table. `unwalked` is its index in `walk`, if the snapshot still needs it.
+    fn detach(&mut self, table: Table, unwalked: Option<usize>) {
+        match unwalked {
+            Some(index) => {
                 self.detached_bytes += table.footprint();
-                *item = SnapshotTable::Owned(table);
+                self.walk[index] = SnapshotTable::Owned(Box::new(table));
             }
-            None => self.discarded.push(*table),
+            None => self.discarded.push(table),
         }
     }
 
@@ -627,6 +650,8 @@ impl Keyspace {
             let table = match item {
                 SnapshotTable::Owned(table) => Some(&mut **table),
                 SnapshotTable::Live(at) => self.databases[at.db() as usize].table_mut(at.slot()),
+                // The walk waits until the flush is kept or undone.
+                SnapshotTable::InUndoLog(_) => return Ok(()),
             };
             if let Some(table) = table {
                 (self.position, units) = table.walk(self.position, units, &mut self.snapshot);

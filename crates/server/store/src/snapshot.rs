@@ -7,6 +7,7 @@
 use crate::cow_accounting::CowAccounting;
 use crate::lazy_free::LazyFreeQueue;
 use crate::table::EntryRef;
+use crate::undo_log::UndoLog;
 use crate::value::{BigString, Large, Packing, View};
 use crate::watch::Watched;
 use std::collections::VecDeque;
@@ -30,7 +31,10 @@ pub struct Snapshot {
     dropped: LazyFreeQueue,
     /// Keys whose changes are counted.
     watched: Watched,
-    /// Whether writes must be reported: a snapshot is running or keys are watched.
+    undo_log: UndoLog,
+    /// Whether changes go into `undo_log`.
+    records_undo: bool,
+    /// Whether writes must be reported: for a snapshot, for WATCH or for the undo log.
     observes_writes: bool,
 }
 
@@ -81,7 +85,7 @@ impl Snapshot {
         self.running
     }
 
-    /// Whether a snapshot or WATCH needs to observe writes.
+    /// Whether a snapshot, WATCH or the undo log needs to observe writes.
     #[inline]
     pub(crate) fn observes_writes(&self) -> bool {
         self.observes_writes
@@ -95,8 +99,27 @@ impl Snapshot {
     /// Runs `change` on the watched keys.
     pub(crate) fn watch<T>(&mut self, change: impl FnOnce(&mut Watched) -> T) -> T {
         let result = change(&mut self.watched);
-        self.observes_writes = self.running || !self.watched.is_empty();
+        self.update_observers();
         result
+    }
+
+    /// The undo log, if changes are being recorded.
+    #[inline]
+    pub(crate) fn recording_undo_log(&mut self) -> Option<&mut UndoLog> {
+        self.records_undo.then_some(&mut self.undo_log)
+    }
+
+    pub(crate) fn undo_log(&mut self) -> &mut UndoLog {
+        &mut self.undo_log
+    }
+
+    pub(crate) fn record_undo(&mut self, is_on: bool) {
+        self.records_undo = is_on;
+        self.update_observers();
+    }
+
+    fn update_observers(&mut self) {
+        self.observes_writes = self.running || self.records_undo || !self.watched.is_empty();
     }
 
     /// Returns the number of captured entries.
@@ -156,7 +179,7 @@ impl Snapshot {
     /// Stops the snapshot. Queued records are discarded unless `keep` is set.
     pub(crate) fn stop(&mut self, keep: bool) {
         self.running = false;
-        self.observes_writes = !self.watched.is_empty();
+        self.update_observers();
         self.spare.clear();
         if !keep {
             let open = std::mem::take(&mut self.open);

@@ -97,7 +97,7 @@ pub fn write(edit: &mut Edit<'_, '_>, at: usize, bytes: &[u8]) {
     static ZEROS: [u8; INLINE_MAX] = [0; INLINE_MAX];
     let end = at + bytes.len();
     match edit.entry().map(|entry| entry.view()) {
-        Some(View::Big(_)) => drop(edit.change_big(|big| big.write(at, bytes))),
+        Some(View::Big(_)) => edit.write_big(at, bytes),
         Some(View::Bytes(old)) if end <= INLINE_MAX => {
             let len = old.len();
             if at > len {

@@ -4,10 +4,12 @@
 //! Larger values are heap-allocated and shared with snapshots: [`BigString`] for strings, [`Large`]
 //! for collections.
 
+mod copy;
 mod extension;
 mod large;
 mod pages;
 
+pub(crate) use copy::EntryCopy;
 pub(crate) use extension::Tracking;
 pub use extension::{Extension, Extensions};
 pub use large::{Large, Packing};
@@ -98,6 +100,23 @@ impl BigString {
         if let BigString::Paged(pages) = self {
             pages.write(at, bytes);
         }
+    }
+
+    /// Undoes the growth that a [`BigString::write`] has caused, which leaves the string in pages.
+    pub(crate) fn truncate(&mut self, len: usize) {
+        if let BigString::Paged(pages) = self {
+            pages.truncate(len);
+        }
+    }
+
+    /// Copies a range, which must lie inside.
+    pub(crate) fn copy_range(&self, range: std::ops::Range<usize>) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(range.len());
+        match self {
+            BigString::Shared(whole) => bytes.extend_from_slice(&whole[range]),
+            BigString::Paged(pages) => pages.copy(range, |run| bytes.extend_from_slice(run)),
+        }
+        bytes
     }
 
     /// Returns the first contiguous byte range for writing, copying it first if it is shared.

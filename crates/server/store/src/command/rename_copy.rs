@@ -4,8 +4,8 @@ use super::args::{is, text};
 use super::{Args, Context, Data, Handler, Request, finish, is_expired};
 use crate::events::Event;
 use crate::keyspace::DbSlot;
-use crate::table::{EntryRef, Hash};
-use crate::value::{BigString, Large, NewEntryValue, Packing, View};
+use crate::table::Hash;
+use crate::value::EntryCopy;
 use wire::command::CommandId;
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
@@ -21,52 +21,6 @@ fn reply_done(result: Result<bool, &'static str>, cx: &mut Context<'_>) {
     finish(result.map(|done| cx.reply.integer(i64::from(done))), cx);
 }
 
-/// A value and its metadata, copied out of an entry. Heap values are shared.
-struct Copied {
-    value: Value,
-    expires: Option<u64>,
-    access: u32,
-}
-
-enum Value {
-    Int(i64),
-    Bytes(Vec<u8>),
-    Raw(Vec<u8>),
-    Big(BigString),
-    Packed(Packing, Vec<u8>),
-    Large(Large),
-}
-
-impl Copied {
-    fn of(entry: EntryRef<'_>) -> Self {
-        let value = match entry.view() {
-            View::Int(n) => Value::Int(n),
-            View::Bytes(bytes) if entry.is_raw() => Value::Raw(bytes.to_vec()),
-            View::Bytes(bytes) => Value::Bytes(bytes.to_vec()),
-            View::Big(big) => Value::Big(big.clone()),
-            View::Packed(packing, bytes) => Value::Packed(packing, bytes.to_vec()),
-            View::Large(large) => Value::Large(large.clone()),
-        };
-        Copied { value, expires: entry.expires(), access: entry.access() }
-    }
-
-    fn put(self, data: &mut Data<'_>, db_slot: DbSlot, hash: Hash, key: &[u8]) {
-        let mut edit = data.keyspace.edit(db_slot, hash, key);
-        let value = match &self.value {
-            Value::Int(n) => NewEntryValue::Int(*n),
-            Value::Bytes(bytes) => NewEntryValue::Bytes(bytes),
-            Value::Raw(bytes) => NewEntryValue::Raw(bytes),
-            Value::Big(big) => NewEntryValue::Big(big.clone()),
-            Value::Packed(packing, bytes) => NewEntryValue::Packed(*packing, bytes),
-            Value::Large(large) => NewEntryValue::Large(large.clone()),
-        };
-        edit.put(value, self.expires);
-        if let Some(entry) = edit.entry() {
-            entry.set_access(self.access);
-        }
-    }
-}
-
 /// Renames, unless the new name is taken and must not be.
 fn rename(cx: &mut Context<'_>, request: &Request<'_>, taken: bool) -> Result<bool, &'static str> {
     let (from, to) = (request.arg(1), request.arg(2));
@@ -74,7 +28,7 @@ fn rename(cx: &mut Context<'_>, request: &Request<'_>, taken: bool) -> Result<bo
     if from == to {
         return Ok(!taken);
     }
-    let copied = Copied::of(entry);
+    let copied = EntryCopy::of(entry);
     let hash = cx.data.keyspace.hash(to);
     // An expired destination key is deleted first, and the deletion is propagated.
     let exists = cx.data.edit(hash, to).entry().is_some();
@@ -83,7 +37,7 @@ fn rename(cx: &mut Context<'_>, request: &Request<'_>, taken: bool) -> Result<bo
     }
     let db_slot = cx.data.db_slot;
     cx.data.edit(request.hash, from).move_away();
-    copied.put(&mut cx.data, db_slot, hash, to);
+    copied.put(cx.data.keyspace.edit(db_slot, hash, to));
     cx.data.effects.verbatim(1);
     // An existing destination is replaced, so the key always counts as new.
     cx.data.notify(Event::NEW, to);
@@ -129,14 +83,14 @@ fn move_to(data: &mut Data<'_>, request: &Request<'_>) -> Result<bool, &'static 
         return Err(text::SAME_OBJECT);
     }
     let (hash, key) = (request.hash, request.arg(1));
-    let Some(copied) = data.edit(hash, key).into_entry().map(Copied::of) else {
+    let Some(copied) = data.edit(hash, key).into_entry().map(EntryCopy::of) else {
         return Ok(false);
     };
     if is_taken(data, target, hash, key) {
         return Ok(false);
     }
     data.edit(hash, key).move_away();
-    copied.put(data, target, hash, key);
+    copied.put(data.keyspace.edit(target, hash, key));
     data.effects.verbatim(1);
     data.effects.notify(Event::NEW, target.db(), key);
     data.notify(Event::MOVE_FROM, key);
@@ -167,15 +121,14 @@ fn copy(data: &mut Data<'_>, request: &Request<'_>) -> Result<bool, &'static str
     if target == data.db_slot && from == to {
         return Err(text::SAME_OBJECT);
     }
-    let Some(copied) = data.read(request.hash, from).map(Copied::of) else {
+    let Some(copied) = data.read(request.hash, from).map(EntryCopy::of) else {
         return Ok(false);
     };
     let hash = data.keyspace.hash(to);
     if is_taken(data, target, hash, to) && !replace {
         return Ok(false);
     }
-    let fresh = Copied { access: data.access.bits(), ..copied };
-    fresh.put(data, target, hash, to);
+    copied.with_access(data.access.bits()).put(data.keyspace.edit(target, hash, to));
     data.effects.verbatim(1);
     data.effects.notify(Event::NEW, target.db(), to);
     data.effects.notify(Event::COPY_TO, target.db(), to);

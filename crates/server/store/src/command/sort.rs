@@ -49,6 +49,13 @@ fn sort(cx: &mut Context<'_>, request: &Request<'_>, may_store: bool) -> Result<
     Ok(())
 }
 
+/// Whether a request sorts all elements of its key, and neither reads nor writes another key.
+pub(super) fn sorts_only_its_key(request: &Request<'_>) -> bool {
+    SortOptions::parse(&request.args[2..], true, None, false).is_ok_and(|options| {
+        matches!(options.by, By::Element) && options.get.is_empty() && options.store.is_none()
+    })
+}
+
 /// The options of SORT.
 #[derive(Default)]
 struct SortOptions<'a> {

@@ -13,6 +13,8 @@ mod references;
 mod release;
 mod trim;
 
+pub(super) use read::range_len;
+
 use super::args::text;
 use super::{Data, Handler, Request, finish, reply_help};
 use crate::effects::Effects;

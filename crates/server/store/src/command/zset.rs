@@ -12,6 +12,7 @@ mod source;
 
 pub(super) use add::zadd;
 pub(super) use algebra::HANDLERS as ALGEBRA;
+pub(super) use range::range_len;
 pub(super) use source::{Propagation, store};
 
 use super::args::text;
@@ -39,18 +40,20 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Zpopmax, |cx, request| finish(pop::pop(cx, request, End::Max), cx)),
     (CommandId::Zpopmin, |cx, request| finish(pop::pop(cx, request, End::Min), cx)),
     (CommandId::Zrandmember, random::zrandmember),
-    (CommandId::Zrange, |cx, request| range::run(cx, request, None)),
-    (CommandId::Zrangebylex, |cx, request| range::run(cx, request, Some((By::Lex, false)))),
-    (CommandId::Zrangebyscore, |cx, request| range::run(cx, request, Some((By::Score, false)))),
+    (CommandId::Zrange, |cx, request| range::run(cx, request, CommandId::Zrange)),
+    (CommandId::Zrangebylex, |cx, request| range::run(cx, request, CommandId::Zrangebylex)),
+    (CommandId::Zrangebyscore, |cx, request| range::run(cx, request, CommandId::Zrangebyscore)),
     (CommandId::Zrangestore, |cx, request| finish(range::zrangestore(cx, request), cx)),
     (CommandId::Zrank, |cx, request| finish(read::rank(cx, request, false), cx)),
     (CommandId::Zrem, remove::zrem),
     (CommandId::Zremrangebylex, |cx, request| finish(remove_range(cx, request, By::Lex), cx)),
     (CommandId::Zremrangebyrank, |cx, request| finish(remove_range(cx, request, By::Rank), cx)),
     (CommandId::Zremrangebyscore, |cx, request| finish(remove_range(cx, request, By::Score), cx)),
-    (CommandId::Zrevrange, |cx, request| range::run(cx, request, Some((By::Rank, true)))),
-    (CommandId::Zrevrangebylex, |cx, request| range::run(cx, request, Some((By::Lex, true)))),
-    (CommandId::Zrevrangebyscore, |cx, request| range::run(cx, request, Some((By::Score, true)))),
+    (CommandId::Zrevrange, |cx, request| range::run(cx, request, CommandId::Zrevrange)),
+    (CommandId::Zrevrangebylex, |cx, request| range::run(cx, request, CommandId::Zrevrangebylex)),
+    (CommandId::Zrevrangebyscore, |cx, request| {
+        range::run(cx, request, CommandId::Zrevrangebyscore)
+    }),
     (CommandId::Zrevrank, |cx, request| finish(read::rank(cx, request, true), cx)),
     (CommandId::Zscan, random::zscan),
     (CommandId::Zscore, read::zscore),

@@ -57,6 +57,14 @@ impl Slotted {
         &mut self.tables[usize::from(slot)]
     }
 
+    /// The slots that have a table, in ascending order.
+    pub(super) fn existing(&self) -> impl Iterator<Item = (u16, &Table)> {
+        let words =
+            (0..SLOTS / 64).filter(|at| self.counts.stale[*at] | self.counts.used[*at] != 0);
+        let slots = words.flat_map(|word| word * 64..(word + 1) * 64);
+        slots.filter_map(|slot| Some((slot as u16, self.tables[slot].as_deref()?)))
+    }
+
     pub(super) fn visible(&self, slot: usize) -> Option<&Table> {
         self.tables[slot].as_deref().filter(|_| !self.counts.hidden.contains(slot as u16))
     }

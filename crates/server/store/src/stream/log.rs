@@ -109,7 +109,7 @@ impl Log {
     }
 
     /// How many entries have smaller IDs.
-    fn rank(&self, id: Id) -> usize {
+    pub(crate) fn rank(&self, id: Id) -> usize {
         let Some((ahead, node)) = self.nodes.descend(|base| *base <= id) else { return 0 };
         ahead + node.entries().take_while(|entry| entry.id < id).count()
     }

@@ -1,10 +1,11 @@
-//! Modification of a single key, including snapshot capture and WATCH.
+//! Modification of a single key, including snapshot capture, WATCH and the undo log.
 
 use super::entry::Entry;
 use super::segment::{MAX_PROBE, Segment, home};
 use super::{EntryPosition, EntryRef, HUGE_VALUE_BYTES, Hash, Table};
 use crate::pack::Buffer;
 use crate::snapshot::Snapshot;
+use crate::undo_log::Before;
 use crate::value::{BigString, Large, NewEntryValue, Tracking, View};
 use std::ops::Range;
 
@@ -136,6 +137,7 @@ impl<'t, 'k> Edit<'t, 'k> {
         let hash = self.hash.0;
         if self.snapshot.observes_writes() {
             self.touch_watched_key();
+            self.save_for_undo();
         }
         loop {
             let segment = self.table.segment(hash);
@@ -169,12 +171,26 @@ impl<'t, 'k> Edit<'t, 'k> {
         }
     }
 
-    /// Notifies WATCH and the snapshot before the entry changes.
+    /// Notifies WATCH, the snapshot and the undo log before the entry changes.
     #[inline]
     fn capture(&mut self, position: EntryPosition) {
         if self.snapshot.observes_writes() {
             self.touch_watched_key();
             self.capture_bucket(position);
+            self.save_for_undo();
+        }
+    }
+
+    /// The same for a change of which the undo log needs only what `before` returns.
+    #[inline]
+    fn capture_part(&mut self, position: EntryPosition, before: impl FnOnce() -> Before) {
+        if self.snapshot.observes_writes() {
+            self.touch_watched_key();
+            self.capture_bucket(position);
+            if let Some(log) = self.snapshot.recording_undo_log() {
+                let name = (self.table.database, self.hash, self.key);
+                log.save_part(name, EntryRef::new(position.entry()), before);
+            }
         }
     }
 
@@ -183,6 +199,14 @@ impl<'t, 'k> Edit<'t, 'k> {
         if self.snapshot.is_running() {
             let bucket = self.table.bucket_index(self.hash.0, position);
             self.table.capture(self.hash.0, bucket, self.snapshot);
+        }
+    }
+
+    #[inline]
+    fn save_for_undo(&mut self) {
+        if let Some(log) = self.snapshot.recording_undo_log() {
+            let entry = self.position.map(|position| EntryRef::new(position.entry()));
+            log.save_key(self.table.database, self.hash, self.key, entry);
         }
     }
 
@@ -228,8 +252,8 @@ impl<'t, 'k> Edit<'t, 'k> {
     /// Sets or clears the expiry. Returns whether the key exists.
     pub fn set_expires(&mut self, expires: Option<u64>) -> bool {
         let Some(position) = self.position else { return false };
-        self.capture(position);
         let old = position.entry();
+        self.capture_part(position, || Before::Expiry(EntryRef::new(old).expires()));
         let before = old.footprint();
         let was_volatile = old.has_ttl().then(|| old.index());
         let new = old.set_expires(expires);
@@ -300,7 +324,10 @@ impl<'t, 'k> Edit<'t, 'k> {
     #[inline]
     pub fn change_large_unwatched<T>(&mut self, change: impl FnOnce(&mut Large) -> T) -> Option<T> {
         let position = self.position?;
-        self.capture_bucket(position);
+        if self.snapshot.observes_writes() {
+            self.capture_bucket(position);
+            self.save_for_undo();
+        }
         // SAFETY: readers borrow the table, which this edit has borrowed for changing.
         let large = unsafe { position.entry().large_mut() }?;
         let (before, tracked) = (large.footprint(), large.tracking());
@@ -318,6 +345,27 @@ impl<'t, 'k> Edit<'t, 'k> {
     pub fn change_big<T>(&mut self, change: impl FnOnce(&mut BigString) -> T) -> Option<T> {
         let position = self.position?;
         self.capture(position);
+        self.change_captured_big(position, change)
+    }
+
+    /// Writes into a big string as [`BigString::write`] does. Does nothing for other values.
+    #[inline]
+    pub fn write_big(&mut self, at: usize, bytes: &[u8]) {
+        let Some(position) = self.position else { return };
+        let entry = position.entry();
+        let View::Big(big) = entry.view() else { return };
+        self.capture_part(position, || {
+            let (start, end) = (at.min(big.len()), (at + bytes.len()).min(big.len()));
+            Before::Bytes { at: start, bytes: big.copy_range(start..end), string_len: big.len() }
+        });
+        self.change_captured_big(position, |big| big.write(at, bytes));
+    }
+
+    fn change_captured_big<T>(
+        &mut self,
+        position: EntryPosition,
+        change: impl FnOnce(&mut BigString) -> T,
+    ) -> Option<T> {
         let entry = position.entry();
         let before = entry.footprint();
         // SAFETY: readers borrow the table, which this edit has borrowed for changing.

@@ -104,6 +104,16 @@ impl Pages {
         }
     }
 
+    /// Shortens the string to `len`, which must not exceed its length.
+    pub(super) fn truncate(&mut self, len: usize) {
+        self.pages.truncate(len.div_ceil(PAGE));
+        let in_full_pages = self.pages.len().saturating_sub(1) * PAGE;
+        if let Some(last) = self.pages.last_mut() {
+            last.len = len - in_full_pages;
+        }
+        self.len = len;
+    }
+
     fn grow(&mut self, len: usize) {
         while self.len < len {
             match self.pages.last_mut() {

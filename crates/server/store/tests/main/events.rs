@@ -96,6 +96,47 @@ fn keyspace_notifications_match_redis() {
     }
 }
 
+/// The DUMP payload and the expiry of each key, including those that have expired.
+fn content(store: &mut Store) -> BTreeMap<(u32, String), (Vec<u8>, String)> {
+    let (selected, mut content) = (store.db, BTreeMap::new());
+    store.expired = Expired::Ignore;
+    for db in 0..store.keyspace.databases() {
+        store.db = db;
+        let keys = store.show("keys *");
+        for key in keys.trim_matches(['[', ']']).split_whitespace() {
+            let value = (store.dump(key.as_bytes()), store.show(&format!("pexpiretime {key}")));
+            content.insert((db, key.to_owned()), value);
+        }
+    }
+    (store.db, store.expired) = (selected, Expired::Delete);
+    content
+}
+
+/// The table has every command that writes, so it also serves to test the undo log.
+#[test]
+fn each_command_of_the_table_can_be_undone() {
+    let (mut store, mut changes) = (Store::new(false), 0);
+    for line in TABLE.lines().filter(|line| !line.starts_with('#')) {
+        match split(line).0 {
+            "" => store = Store::new(false),
+            "debug sleep 0.01" => store.now += 10,
+            command => {
+                let words = arguments(command);
+                let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+                let before = content(&mut store);
+                store.keyspace.record_undo(true);
+                store.run(&words);
+                changes += usize::from(content(&mut store) != before);
+                assert!(store.keyspace.undo(usize::MAX));
+                store.keyspace.take_undo_log();
+                assert!(content(&mut store) == before, "{command}");
+                store.run(&words);
+            }
+        }
+    }
+    assert!(changes > 200, "only {changes} commands have changed the data");
+}
+
 #[test]
 fn a_replica_emits_no_expired_notification() {
     let mut store = Store::new(false);

@@ -1,11 +1,11 @@
-//! The keyspace and its snapshot against plain maps.
+//! The keyspace, its snapshot and its undo log against plain maps.
 
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::keyspace::{DbSlot, Keyspace};
 use store::table::Edit;
-use store::value::{BigString, NewEntryValue, Pages, View};
+use store::value::{BigString, INLINE_MAX, NewEntryValue, Pages, View};
 
 /// A key's value and expiry, in plain form.
 type Model = BTreeMap<(u32, Vec<u8>), (Vec<u8>, Option<u64>)>;
@@ -17,6 +17,7 @@ enum Op {
     Remove { db: u32, key: u16 },
     Expire { db: u32, key: u16, expires: Option<u64> },
     Append { db: u32, key: u16 },
+    Write { db: u32, key: u16, at: usize, len: usize },
     Move { from: u32, key: u16, to: u32, name: u16 },
     Swap,
     Clear { db: u32 },
@@ -26,6 +27,9 @@ enum Op {
     Start,
     Walk { units: u32 },
     Abort,
+    Record,
+    Keep,
+    Undo { steps: usize },
 }
 
 fn op() -> impl Strategy<Value = Op> {
@@ -42,6 +46,8 @@ fn op() -> impl Strategy<Value = Op> {
         4 => (db.clone(), key.clone(), expires)
             .prop_map(|(db, key, expires)| Op::Expire { db, key, expires }),
         8 => (db.clone(), key.clone()).prop_map(|(db, key)| Op::Append { db, key }),
+        12 => (db.clone(), 0u16..40, 0usize..200_000, 1usize..70_000)
+            .prop_map(|(db, key, at, len)| Op::Write { db, key, at, len }),
         3 => (db.clone(), key.clone(), db.clone(), key.clone())
             .prop_map(|(from, key, to, name)| Op::Move { from, key, to, name }),
         1 => Just(Op::Swap),
@@ -53,6 +59,9 @@ fn op() -> impl Strategy<Value = Op> {
         3 => Just(Op::Start),
         8 => (0u32..200).prop_map(|units| Op::Walk { units }),
         1 => Just(Op::Abort),
+        4 => Just(Op::Record),
+        1 => Just(Op::Keep),
+        2 => (1usize..100).prop_map(|steps| Op::Undo { steps }),
     ]
 }
 
@@ -62,16 +71,18 @@ struct Pair {
     model: Model,
     slotted: bool,
     snapshot: Option<(Model, Model)>,
+    /// The data when the undo log began.
+    undone: Option<Model>,
 }
 
 impl Pair {
     fn new(slotted: bool) -> Self {
         let keyspace = Keyspace::new(2, slotted, [7; 16]);
-        Pair { keyspace, model: Model::new(), slotted, snapshot: None }
+        Pair { keyspace, model: Model::new(), slotted, snapshot: None, undone: None }
     }
 
     fn edit<'k>(&mut self, db: u32, key: &'k [u8]) -> Edit<'_, 'k> {
-        let slot = if self.slotted { wire::slot::slot(key) % 3 } else { 0 };
+        let slot = if self.slotted { wire::slot::slot(key) } else { 0 };
         self.keyspace.edit(DbSlot::new(db, slot), self.keyspace.hash(key), key)
     }
 
@@ -109,8 +120,19 @@ impl Pair {
         }
     }
 
+    /// Writes into a long string, which is created first if the key has none.
+    fn write(&mut self, db: u32, key: Vec<u8>, at: usize, bytes: &[u8]) {
+        if self.model.get(&(db, key.clone())).is_none_or(|(value, _)| value.len() <= INLINE_MAX) {
+            self.put(db, &key, &[1; INLINE_MAX + 1], None);
+        }
+        self.edit(db, &key).write_big(at, bytes);
+        let (value, _) = self.model.get_mut(&(db, key)).unwrap();
+        value.resize(value.len().max(at + bytes.len()), 0);
+        value[at..at + bytes.len()].copy_from_slice(bytes);
+    }
+
     fn apply(&mut self, op: Op) {
-        let name = |key: u16| format!("key:{key}").into_bytes();
+        let name = |key: u16| format!("key:{{{}}}{key}", key % 3).into_bytes();
         match op {
             Op::Put { db, key, len, expires } => {
                 let value: Vec<u8> = (0..len).map(|i| (i + key as usize) as u8).collect();
@@ -128,6 +150,7 @@ impl Pair {
                 }
             }
             Op::Append { db, key } => self.append(db, &name(key)),
+            Op::Write { db, key, at, len } => self.write(db, name(key), at, &vec![key as u8; len]),
             Op::Move { from, key, to, name: new } => {
                 let Some((value, expires)) = self.model.get(&(from, name(key))).cloned() else {
                     return;
@@ -135,6 +158,8 @@ impl Pair {
                 self.remove(from, &name(key));
                 self.put(to, &name(new), &value, expires);
             }
+            // A cluster has no SWAPDB.
+            Op::Swap if self.slotted => {}
             Op::Swap => {
                 self.keyspace.swap(0, 1, 0);
                 self.model = std::mem::take(&mut self.model)
@@ -155,7 +180,7 @@ impl Pair {
             Op::Thin { db, one_of } => self.thin(db, one_of.into()),
             Op::Shrink { units } => _ = self.keyspace.shrink(units, true),
             Op::Start => {
-                if self.snapshot.is_none() {
+                if self.snapshot.is_none() && self.undone.is_none() {
                     self.keyspace.start_snapshot();
                     self.snapshot = Some((self.model.clone(), Model::new()));
                 }
@@ -166,7 +191,28 @@ impl Pair {
                     self.keyspace.abort_snapshot();
                 }
             }
+            Op::Record => {
+                self.undone.get_or_insert_with(|| self.model.clone());
+                self.keyspace.record_undo(true);
+            }
+            Op::Keep => self.keep(),
+            Op::Undo { steps } => self.undo(steps),
         }
+    }
+
+    fn keep(&mut self) {
+        self.keyspace.take_undo_log();
+        self.undone = None;
+    }
+
+    /// The snapshot advances between the parts of an undo, as it does on a server.
+    fn undo(&mut self, steps: usize) {
+        let Some(model) = self.undone.take() else { return };
+        while !self.keyspace.undo(steps) {
+            self.walk(1);
+        }
+        self.model = model;
+        self.keep();
     }
 
     fn put_int(&mut self, db: u32, key: Vec<u8>, n: i64) {
@@ -236,7 +282,9 @@ proptest! {
         for op in ops {
             pair.apply(op);
         }
+        pair.keep();
         pair.walk(u32::MAX);
+        assert!(pair.snapshot.is_none());
         pair.check();
     }
 }

@@ -17,7 +17,8 @@ pub(super) fn xlen(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     Ok(())
 }
 
-pub(super) fn range(cx: &mut Context<'_>, request: &Request<'_>, reverse: bool) -> Outcome {
+/// The first and the last ID of XRANGE or XREVRANGE, and the count.
+fn range_options(request: &Request<'_>, reverse: bool) -> Result<(Id, Id, usize), ErrorReply> {
     let start = arguments::start(request.arg(2 + usize::from(reverse)))?;
     let end = arguments::end(request.arg(3 - usize::from(reverse)))?;
     let mut count = usize::MAX;
@@ -27,6 +28,24 @@ pub(super) fn range(cx: &mut Context<'_>, request: &Request<'_>, reverse: bool) 
             _ => return Err(text::SYNTAX.into()),
         }
     }
+    Ok((start, end, count))
+}
+
+/// About how many entries the reply to a valid request has. A small COUNT is returned as it is,
+/// which saves the search for the ends of the range.
+pub(in crate::command) fn range_len(
+    request: &Request<'_>,
+    reverse: bool,
+    log: &Log,
+) -> Option<usize> {
+    const SMALL_COUNT: usize = 1000;
+    let (start, end, count) = range_options(request, reverse).ok()?;
+    let len = || log.rank(end).saturating_sub(log.rank(start)).min(count);
+    Some(if count <= SMALL_COUNT { count } else { len() })
+}
+
+pub(super) fn range(cx: &mut Context<'_>, request: &Request<'_>, reverse: bool) -> Outcome {
+    let (start, end, count) = range_options(request, reverse)?;
     let reply = &mut cx.reply;
     match read(&mut cx.data, key_at(request, 1))? {
         None => reply.array(0),

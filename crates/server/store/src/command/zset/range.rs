@@ -7,6 +7,7 @@ use super::{Context, ErrorText, Pairs, Request, finish};
 use crate::events::Event;
 use crate::zset::ZsetRef;
 use std::ops::Range;
+use wire::command::CommandId;
 use wire::number::parse_i64;
 
 /// The LIMIT option.
@@ -28,6 +29,18 @@ struct RangeOptions<'a> {
 
 /// The range type and direction implied by the command name; `None` for ZRANGE.
 type Named = Option<(By, bool)>;
+
+#[inline]
+fn named(id: CommandId) -> Named {
+    match id {
+        CommandId::Zrangebylex => Some((By::Lex, false)),
+        CommandId::Zrangebyscore => Some((By::Score, false)),
+        CommandId::Zrevrange => Some((By::Rank, true)),
+        CommandId::Zrevrangebylex => Some((By::Lex, true)),
+        CommandId::Zrevrangebyscore => Some((By::Score, true)),
+        _ => None,
+    }
+}
 
 impl<'a> RangeOptions<'a> {
     /// Reads both ends and the options. `storing`: the result is not replied.
@@ -86,8 +99,23 @@ impl<'a> RangeOptions<'a> {
     }
 }
 
-pub(super) fn run(cx: &mut Context<'_>, request: &Request<'_>, named: Named) {
-    let options = RangeOptions::parse(&request.args[2..], named, false);
+/// The number of members in the reply to a valid request. With LIMIT, a small count is returned as
+/// it is, which saves the search for the ends of the range.
+pub(in crate::command) fn range_len(
+    id: CommandId,
+    request: &Request<'_>,
+    sorted: ZsetRef<'_>,
+) -> Option<usize> {
+    const SMALL_COUNT: i64 = 1000;
+    let options = RangeOptions::parse(&request.args[2..], named(id), false).ok()?;
+    Some(match options.limit.count {
+        count @ 0..=SMALL_COUNT => count as usize,
+        _ => options.ranks(sorted).len(),
+    })
+}
+
+pub(super) fn run(cx: &mut Context<'_>, request: &Request<'_>, id: CommandId) {
+    let options = RangeOptions::parse(&request.args[2..], named(id), false);
     let result = options.and_then(|options| reply(cx, request, &options));
     finish(result, cx);
 }

@@ -1,0 +1,127 @@
+//! A read that runs on another thread, on its keys as they were when it arrived.
+//!
+//! Large values are shared copy-on-write, so freezing them takes constant time. The command's usual
+//! handler then runs on a keyspace that has only these keys.
+
+use crate::access::AccessClock;
+use crate::command::{Context, Counters, Data, Expired, Handler, Request};
+use crate::effects::Effects;
+use crate::keyspace::{DbSlot, Keyspace};
+use crate::table::Hash;
+use crate::thresholds::Thresholds;
+use crate::value::EntryCopy;
+use machine::Splice;
+use std::sync::Arc;
+use wire::command::{Command, key_positions};
+use wire::reply::{Protocol, Reply};
+
+/// The start of a reply that is copied to the client's buffer. The rest is shared.
+const HEAD_BYTES: usize = 16 << 10;
+/// The rest is divided into parts of this size, each of which is freed when it has been sent.
+const PART_BYTES: usize = 1 << 20;
+
+/// A request with everything that its handler needs.
+pub struct FrozenRead {
+    handler: Handler,
+    args: Vec<Vec<u8>>,
+    /// The hash of the first key.
+    hash: Hash,
+    protocol: Protocol,
+    keyspace: Keyspace,
+    now: u64,
+    expired: Expired,
+    thresholds: Thresholds,
+}
+
+/// A reply as bytes and the shared parts between them.
+pub struct SplicedReply {
+    /// Not empty, so that an error can be recognised.
+    pub head: Vec<u8>,
+    /// The parts that follow `head`. Their offsets are unset.
+    pub parts: Vec<Splice>,
+}
+
+impl FrozenRead {
+    /// Looks up the keys of a command that has an [estimator](crate::command::estimator). That
+    /// counts, touches and expires them as the handler would.
+    pub fn new(
+        data: &mut Data<'_>,
+        (spec, handler): (&Command, Handler),
+        &Request { args, hash, .. }: &Request<'_>,
+        protocol: Protocol,
+    ) -> Self {
+        let mut keyspace = data.keyspace.scratch_database();
+        for key in key_positions(spec, args).into_iter().map(|key| args[key.index]) {
+            let hash = keyspace.hash(key);
+            if let Some(entry) = data.read(hash, key) {
+                EntryCopy::of(entry).put(keyspace.edit(DbSlot::default(), hash, key));
+            }
+        }
+        FrozenRead {
+            handler,
+            args: args.iter().map(|arg| arg.to_vec()).collect(),
+            hash,
+            protocol,
+            keyspace,
+            now: data.now,
+            expired: data.expired,
+            thresholds: data.thresholds.clone(),
+        }
+    }
+
+    /// Runs the handler, and releases the keys. A reply of up to `expected_len` bytes is never
+    /// copied to a larger buffer.
+    pub fn run(mut self, expected_len: usize) -> SplicedReply {
+        let args: Vec<&[u8]> = self.args.iter().map(Vec::as_slice).collect();
+        let request = Request { args: &args, hash: self.hash, bodies: &[] };
+        let (mut bytes, mut splices) = (Vec::with_capacity(expected_len), Vec::new());
+        let mut context = Context {
+            data: Data {
+                keyspace: &mut self.keyspace,
+                db_slot: DbSlot::default(),
+                now: self.now,
+                access: AccessClock::default(),
+                expired: self.expired,
+                effects: &mut Effects::default(),
+                counters: &mut Counters::default(),
+                thresholds: &self.thresholds,
+            },
+            reply: Reply::new(&mut bytes, self.protocol),
+            splices: &mut splices,
+            block: &mut None,
+        };
+        (self.handler)(&mut context, &request);
+        SplicedReply::of(bytes, splices)
+    }
+}
+
+impl SplicedReply {
+    /// Divides a reply from its end, so that the buffer shrinks while the parts are allocated.
+    fn of(mut bytes: Vec<u8>, splices: Vec<Splice>) -> Self {
+        let head_len = splices.first().map_or(bytes.len(), |first| first.at).min(HEAD_BYTES);
+        let mut parts = Vec::new();
+        for splice in splices.into_iter().rev() {
+            move_tail(&mut bytes, splice.at, &mut parts);
+            parts.push(splice);
+        }
+        move_tail(&mut bytes, head_len, &mut parts);
+        parts.reverse();
+        SplicedReply { head: bytes, parts }
+    }
+}
+
+/// Moves the bytes from `start` on to `parts`, the last ones first.
+fn move_tail(bytes: &mut Vec<u8>, start: usize, parts: &mut Vec<Splice>) {
+    while bytes.len() > start {
+        let from = bytes.len().saturating_sub(PART_BYTES).max(start);
+        parts.push(Splice {
+            at: 0,
+            bytes: Arc::from(&bytes[from..]),
+            range: 0..bytes.len() - from,
+        });
+        bytes.truncate(from);
+        if bytes.len() < bytes.capacity() / 8 * 7 {
+            bytes.shrink_to_fit();
+        }
+    }
+}
