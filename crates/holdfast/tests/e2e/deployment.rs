@@ -12,6 +12,7 @@ mod lost_majority;
 mod maintenance;
 mod mistakes;
 mod one_server;
+mod runaway_scripts;
 mod settings;
 mod standalone_proxy;
 mod subscribers;

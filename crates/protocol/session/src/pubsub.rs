@@ -352,6 +352,17 @@ impl Subscriptions {
         reached
     }
 
+    /// The number that [`Subscriptions::publish`] would return now.
+    pub fn count_receivers(&self, topic: Topic, channel: &[u8]) -> usize {
+        let mut count = self.subscriber_count(topic, channel);
+        if topic == Topic::Channel {
+            for pattern in self.patterns.matching(channel) {
+                count += self.subscriber_count(Topic::Pattern, pattern);
+            }
+        }
+        count
+    }
+
     /// Whether there are messages to deliver.
     #[inline]
     pub fn has_pending(&self) -> bool {

@@ -91,6 +91,8 @@ pub enum Awaited {
     Elements,
     /// EVAL or FCALL: the yielded script ends.
     Script,
+    /// A read of many elements has produced its reply on another thread.
+    LongRead,
     /// Fewer replies are held for a commit in lossless mode.
     HeldReplies,
     /// The witnesses have decided an election or a change of lossless mode.

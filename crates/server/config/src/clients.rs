@@ -11,6 +11,8 @@ pub struct Clients {
     pub timeout: u64,
     /// `busy-reply-threshold`, in milliseconds; if 0, other clients wait until the script ends.
     pub busy_after: u64,
+    /// `script-time-limit`, in milliseconds; 0: no limit.
+    pub script_limit: u64,
     /// `client-output-buffer-limit`.
     pub output: OutputLimits,
     /// `maxmemory-clients`.
@@ -37,6 +39,7 @@ impl Default for Clients {
             possible: u64::MAX,
             timeout: 0,
             busy_after: 5000,
+            script_limit: 0,
             output: OutputLimits::DEFAULT,
             max_memory: SizeOrPercent::Bytes(0),
             keepalive: 300,

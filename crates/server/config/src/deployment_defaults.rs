@@ -10,12 +10,14 @@ use lossless::Address;
 const DATA_PERCENT: u64 = 70;
 /// The share for `maxmemory-clients`.
 const CLIENTS_PERCENT: u64 = 10;
+/// The share for [`Config::memory_ceiling`].
+const CEILING_PERCENT: u64 = 90;
 
 /// Returns a default as CONFIG GET shows it.
 type DefaultValue = fn(&Config) -> String;
 
 /// Each default may depend on those above it.
-const DEFAULTS: [(&str, DefaultValue); 6] = [
+const DEFAULTS: [(&str, DefaultValue); 7] = [
     ("appendonly", |_| "yes".into()),
     ("appendfsync", |_| "always".into()),
     // An operator who has given up the fsync has accepted the loss that a takeover can cause.
@@ -24,6 +26,7 @@ const DEFAULTS: [(&str, DefaultValue); 6] = [
     ("maxmemory-clients", |config| config.share_of_memory(CLIENTS_PERCENT).to_string()),
     // With only two copies, a write would otherwise fail whenever either server is down.
     ("min-replicas-to-write", |config| u8::from(config.deployment.replicas >= 2).to_string()),
+    ("script-time-limit", |_| "30000".into()),
 ];
 
 /// What the defaults of a deployment depend on, in addition to the other directives.
@@ -51,6 +54,13 @@ impl Config {
     pub fn set_usable_memory(&mut self, bytes: u64) {
         self.defaults.usable_memory = bytes;
         self.apply_deployment_defaults();
+    }
+
+    /// The memory in bytes above which the kernel might kill the server, if that is known. A script
+    /// or a read that would exceed it gets an error.
+    pub fn memory_ceiling(&self) -> Option<u64> {
+        let share = self.share_of_memory(CEILING_PERCENT);
+        (share > 0).then(|| share.max(self.memory.limit))
     }
 
     /// The most servers that `deployment-peers` lists on one host. They share its memory, and any
@@ -134,16 +144,16 @@ mod tests {
 
     #[test]
     fn only_a_deployment_has_other_defaults_and_a_stated_value_wins_in_any_order() {
-        assert_eq!(values(&parse("")), "no everysec no 0 0 0");
+        assert_eq!(values(&parse("")), "no everysec no 0 0 0 0");
         for (line, expected) in [
-            ("", "yes always no 700 100 1"),
-            ("appendonly no", "no always yes 700 100 1"),
-            ("appendfsync everysec", "yes everysec yes 700 100 1"),
-            ("no-appendfsync-on-rewrite yes", "yes always yes 700 100 1"),
-            ("appendfsync no\nlossless-auto-takeover no", "yes no no 700 100 1"),
-            ("maxmemory 0\nmaxmemory-clients 0", "yes always no 0 0 1"),
-            ("min-slaves-to-write 0", "yes always no 700 100 0"),
-            ("deployment-replicas 1", "yes always no 700 100 0"),
+            ("", "yes always no 700 100 1 30000"),
+            ("appendonly no", "no always yes 700 100 1 30000"),
+            ("appendfsync everysec", "yes everysec yes 700 100 1 30000"),
+            ("no-appendfsync-on-rewrite yes", "yes always yes 700 100 1 30000"),
+            ("appendfsync no\nlossless-auto-takeover no", "yes no no 700 100 1 30000"),
+            ("maxmemory 0\nmaxmemory-clients 0", "yes always no 0 0 1 30000"),
+            ("min-slaves-to-write 0", "yes always no 700 100 0 30000"),
+            ("deployment-replicas 1", "yes always no 700 100 0 30000"),
         ] {
             for text in [format!("{DECLARATION}{line}"), format!("{line}\n{DECLARATION}")] {
                 assert_eq!(values(&parse(&text)), expected, "{text}");
@@ -164,10 +174,10 @@ mod tests {
     fn the_defaults_follow_config_set() {
         let mut config = parse("");
         config.apply("deployment-name", &["shop"]).unwrap();
-        assert_eq!(values(&config), "yes always no 700 100 1");
+        assert_eq!(values(&config), "yes always no 700 100 1 30000");
         config.apply("deployment-replicas", &["1"]).unwrap();
         config.apply("appendfsync", &["everysec"]).unwrap();
-        assert_eq!(values(&config), "yes everysec yes 700 100 0");
+        assert_eq!(values(&config), "yes everysec yes 700 100 0 30000");
     }
 
     #[test]

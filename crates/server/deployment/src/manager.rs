@@ -280,6 +280,11 @@ impl Manager {
         self.is_surveying && self.peers.is_complete()
     }
 
+    /// Whether every peer answers.
+    pub fn reaches_all_peers(&self) -> bool {
+        self.is_surveyed() && self.absent == Some(0)
+    }
+
     /// Whether a majority of the peers answers, even if this server is not counted among them.
     pub fn reaches_most_peers(&self) -> bool {
         let others = self.reports().count();

@@ -224,6 +224,16 @@ impl ClusterState {
         self.topology.as_ref().is_none_or(|topology| topology.recovering)
     }
 
+    /// Whether a new topology leaves this node its role and every slot its state.
+    pub(crate) fn routes_like(&self, new: &Topology) -> bool {
+        self.topology.as_ref().is_some_and(|old| {
+            Arc::ptr_eq(&old.owners, &new.owners)
+                && (old.ok, old.recovering) == (new.ok, new.recovering)
+                && (&old.moving, &old.released) == (&new.moving, &new.released)
+                && old.me().primary == new.me().primary
+        })
+    }
+
     /// Installs a new topology. Returns whether this node served slots before, and whether it does
     /// now.
     pub(crate) fn set_topology(
@@ -232,12 +242,7 @@ impl ClusterState {
         last_client: u64,
     ) -> (bool, bool) {
         let before = self.serves;
-        let same = |old: &Arc<Topology>| {
-            Arc::ptr_eq(&old.owners, &topology.owners)
-                && (old.ok, &old.moving) == (topology.ok, &topology.moving)
-                && old.me().primary == topology.me().primary
-        };
-        if !self.topology.as_ref().is_some_and(same) {
+        if !self.routes_like(&topology) {
             self.note_replaced_sources(&topology, last_client);
             self.fast_slots = topology.stable_slots();
             let imports = topology.moving.as_ref().is_some_and(|moving| !moving.from.is_empty());

@@ -210,7 +210,8 @@ impl Node {
         self.memory.reset();
         self.slot_stats.reset();
         self.replica_links.reset_counts();
-        self.scripting.reset_evicted();
+        self.scripting.reset_counters();
+        self.long_reads.reset_count();
         self.sessions.unmatched_certificates = 0;
         self.metrics.reset_counters();
         out.act(Action::ResetCounters);

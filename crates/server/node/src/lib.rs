@@ -25,6 +25,7 @@ mod fresh_start;
 mod hash_seed;
 mod isolation;
 mod listeners;
+mod long_reads;
 mod lossless_mode;
 mod member;
 mod member_profile;

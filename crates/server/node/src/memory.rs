@@ -71,6 +71,8 @@ pub(crate) struct MemoryUsers<'n> {
     pub(crate) aof_buffer: u64,
     /// Bytes that wait to be sent on the cluster bus.
     pub(crate) cluster_links: u64,
+    /// Bytes that a long read is expected to take for its reply.
+    pub(crate) long_read: u64,
     /// The link of an outgoing slot migration.
     pub(crate) export_link: Option<&'n ExportLink>,
 }
@@ -138,7 +140,8 @@ impl Memory {
 
     /// Returns `mem_not_counted_for_evict`, the memory that eviction cannot reduce or that is
     /// released anyway: backlog retained for slow replicas, snapshot data, the AOF buffer, cluster
-    /// bus packets, spare reply buffers, pending frees and, as in Redis, the Lua VMs.
+    /// bus packets, spare reply buffers, a reply that is being built, pending frees and, as in
+    /// Redis, the Lua VMs.
     fn not_counted(&self, keyspace: &Keyspace, users: &MemoryUsers<'_>, out: &Out) -> u64 {
         let stream = users.stream.backlog().map_or(0, |backlog| {
             let kept = backlog.footprint() as u64;
@@ -159,7 +162,8 @@ impl Memory {
         let spare = out.spare().saturating_sub(ORDINARY_SPARE) as u64;
         let links = users.cluster_links + users.export_link.map_or(0, |link| link.memory(out));
         let lua = users.scripting.vm_bytes() as u64;
-        stream + snapshot + users.aof_buffer + links + freeing + leaving + spare + lua
+        let buffers = users.aof_buffer + users.long_read;
+        stream + snapshot + buffers + links + freeing + leaving + spare + lua
     }
 }
 

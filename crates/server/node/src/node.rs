@@ -10,6 +10,7 @@ use crate::failover::Failover;
 use crate::file_owner::{FileIds, FileOwner};
 use crate::isolation::Isolation;
 use crate::listeners::Listeners;
+use crate::long_reads::LongReads;
 use crate::member::OptionalMember;
 use crate::memory::{Memory, OomScore};
 use crate::migrate::Migrations;
@@ -94,6 +95,7 @@ pub struct Node {
     pub(crate) blocking: BlockedClients,
     pub(crate) limits: ClientLimits,
     pub(crate) listings: ClientLists,
+    pub(crate) long_reads: LongReads,
     /// The IDs of the sessions that were [accepted beyond `maxclients`](gate::PROVISIONAL), oldest
     /// first. Some may have ended or been admitted since.
     pub(crate) provisional: VecDeque<u64>,
@@ -210,6 +212,7 @@ impl Node {
             blocking: BlockedClients::default(),
             limits: ClientLimits::default(),
             listings: ClientLists::default(),
+            long_reads: LongReads::default(),
             monitors: Monitors::default(),
             replays: Replays::default(),
             subscriptions: Subscriptions::default(),
@@ -695,6 +698,9 @@ impl Machine for Node {
             Event::ProcessMetrics(process_metrics) => self.take_vitals(process_metrics, out),
             Event::Signal(signal) => self.signal(signal, now, out),
             Event::FileDone { ticket, result } => self.file_done(ticket, result, now, out),
+            Event::JobDone { ticket, result } if self.long_reads.awaits(ticket) => {
+                self.finish_long_read(result, now, out);
+            }
             Event::JobDone { ticket, result } => self.job_done(ticket, result, now, out),
             Event::Wake => self.wake(now, out),
             Event::Connected { conn, token, .. } if Migrations::owns_token(token) => {

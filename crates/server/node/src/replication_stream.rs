@@ -10,6 +10,7 @@ mod identity;
 mod messages;
 #[cfg(test)]
 mod tests;
+mod transactions;
 mod writes;
 
 pub(crate) use writes::Change;
@@ -20,8 +21,8 @@ use lossless::DataTerm;
 use machine::Instant;
 use replication::{Backlog, EarlierIds, ReplicationId, ReplicationIds};
 use store::random::Random;
+use transactions::Transaction;
 use wire::command::CommandId;
-use writes::Transaction;
 
 pub(crate) const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
 pub(crate) const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
@@ -58,6 +59,8 @@ pub(crate) struct ReplicationStream {
     pubsub_ranges: PubsubRanges,
     /// The effects of the running transaction so far.
     transaction: Option<Transaction>,
+    /// The effects of a script that has yielded to other writers.
+    suspended: Option<Transaction>,
     /// The offset after the primary's last write. PINGs also advance the offset, but losing them
     /// loses no data.
     last_write_offset: u64,
@@ -97,6 +100,7 @@ impl ReplicationStream {
             messages: Vec::new(),
             pubsub_ranges: PubsubRanges::default(),
             transaction: None,
+            suspended: None,
             last_write_offset: 0,
             last_own_write: None,
             changing: false,

@@ -1,11 +1,15 @@
 //! Lua scripting state: the script cache, function libraries, and the script that has yielded to
 //! the event loop.
 
+mod guard;
+mod held_keys;
 mod libraries;
 mod note;
 mod run;
 mod script_cache;
 
+pub(crate) use guard::{DeferredMessage, ScriptGuard, StopCause};
+pub(crate) use held_keys::HeldKeys;
 pub(crate) use libraries::{FunctionSizes, Libraries, RestorePolicy};
 pub(crate) use note::ScriptNote;
 pub(crate) use run::{Callee, PendingTransaction, ScriptRules, ScriptRun, ScriptSessionState};
@@ -16,6 +20,7 @@ use machine::{ConnId, Instant};
 use script::{Engine, Flags, digest, header};
 use script_cache::ScriptCache;
 use std::collections::BTreeMap;
+use store::table::Hash;
 use wire::command::CommandId;
 
 /// The memory of cached scripts in bytes, and their number.
@@ -41,6 +46,7 @@ pub(crate) struct Scripting {
     libraries: Libraries,
     /// The script that has paused.
     run: Option<Box<ScriptRun>>,
+    guard: ScriptGuard,
     /// It has exceeded `busy-reply-threshold`, so other clients get `-BUSY`.
     slow: bool,
     /// The error that a script ends with has been counted.
@@ -222,6 +228,29 @@ impl Scripting {
         self.run.as_deref()
     }
 
+    /// The guard of the running or paused script.
+    #[inline]
+    pub(crate) fn guard(&self) -> &ScriptGuard {
+        &self.guard
+    }
+
+    /// The same, mutably.
+    #[inline]
+    pub(crate) fn guard_mut(&mut self) -> &mut ScriptGuard {
+        &mut self.guard
+    }
+
+    /// Whether a script has paused, and no other client may use any key.
+    #[inline]
+    pub(crate) fn holds_everything(&self) -> bool {
+        self.run.is_some() && !self.guard.admits_others()
+    }
+
+    /// Whether a script has paused, and other clients must not use the key with this hash.
+    pub(crate) fn holds(&self, key: Hash) -> bool {
+        self.holds_everything() || self.guard.held().has(key)
+    }
+
     /// Stores the rest of the transaction that contains the paused script.
     pub(crate) fn keep_rest(&mut self, rest: PendingTransaction) {
         if let Some(run) = &mut self.run {
@@ -239,8 +268,12 @@ impl Scripting {
         std::mem::take(&mut self.error_counted)
     }
 
-    /// Defers a control plane message until the script has ended.
+    /// Defers a control plane message until the script has ended. It may take slots or the role
+    /// away, so the other clients have to wait too.
     pub(crate) fn defer_message(&mut self, message: ToNode) {
+        if self.guard.is_on() {
+            self.guard.held_mut().add_all();
+        }
         self.deferred_messages.push(message);
     }
 
@@ -289,8 +322,9 @@ impl Scripting {
         self.evicted
     }
 
-    /// Resets that count, for CONFIG RESETSTAT.
-    pub(crate) fn reset_evicted(&mut self) {
+    /// Resets the counters, for CONFIG RESETSTAT.
+    pub(crate) fn reset_counters(&mut self) {
+        self.guard.reset_stopped();
         self.evicted = 0;
     }
 

@@ -9,6 +9,12 @@ pub trait Host {
     /// produces an error reply.
     fn call(&mut self, args: &[&[u8]], reply: &mut Vec<u8>);
 
+    /// Whether the script should yield now, because its commands have taken long or the server is
+    /// stopping it. The engine asks after each command.
+    fn ends_slice(&mut self) -> bool {
+        false
+    }
+
     /// Sets the protocol of later replies (`redis.setresp`).
     fn set_protocol(&mut self, protocol: Protocol);
 

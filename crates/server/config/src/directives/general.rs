@@ -52,6 +52,7 @@ pub(super) const ROWS: &[Directive] = &[
         slot!(clients.keyspace_events),
     )
     .shared(),
+    supported("script-time-limit", Kind::Int(0, INT), "0", slot!(clients.script_limit)).shared(),
     supported(
         "slowlog-log-slower-than",
         Kind::Int(-1, i64::MAX),

@@ -38,7 +38,9 @@ pub(crate) struct BlockedClients {
     timed: BTreeSet<ConnId>,
     /// Keys with waiters that have been written to.
     ready: VecDeque<DbKey>,
-    /// The same keys, for lookup.
+    /// Ready keys that a yielded script holds.
+    held: Vec<DbKey>,
+    /// The keys in `ready` and `held`, for lookup.
     marked: BTreeSet<DbKey>,
     serving: bool,
     /// The key of the request being retried no longer exists.
@@ -204,6 +206,17 @@ impl BlockedClients {
         self.marked.remove(&name);
         let queue = self.queues.get(&name).cloned().unwrap_or_default();
         Some((name, queue))
+    }
+
+    /// Keeps a key from [`BlockedClients::next_ready`] until the script that holds it has ended.
+    pub(crate) fn hold_key(&mut self, name: DbKey) {
+        self.marked.insert(name.clone());
+        self.held.push(name);
+    }
+
+    /// Makes those keys ready again.
+    pub(crate) fn release_held_keys(&mut self) {
+        self.ready.extend(self.held.drain(..));
     }
 
     /// Takes a client's request if the key's current value satisfies it, and the client can still

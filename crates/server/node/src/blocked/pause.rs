@@ -94,6 +94,11 @@ impl Pause {
         self.until.is_none() && self.held & !hold::LOSSLESS == hold::SCRIPT
     }
 
+    /// The same, and this node does not wait for its lease either.
+    pub(crate) fn is_only_for_script(&self) -> bool {
+        self.until.is_none() && self.held == hold::SCRIPT
+    }
+
     /// Whether the replication offset must not move, because a failover may be waiting for a
     /// replica to catch up. A script does not require this.
     pub(crate) fn stops_stream(&self) -> bool {

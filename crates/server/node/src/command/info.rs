@@ -284,6 +284,8 @@ impl Node {
         field("expire_cycle_cpu_milliseconds", &(spent as u64));
         field("evicted_keys", &self.memory.evicted_keys());
         field("evicted_scripts", &self.scripting.evicted());
+        field("stopped_scripts", &self.scripting.guard().stopped());
+        field("long_reads", &self.long_reads.count());
         let [total, current] = self.memory.exceeded_millis(now);
         field("total_eviction_exceeded_time", &total);
         field("current_eviction_exceeded_time", &current);

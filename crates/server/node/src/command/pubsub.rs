@@ -3,7 +3,7 @@
 use crate::node::Node;
 use crate::request::RequestContext;
 use cluster::message::Message;
-use machine::{Out, OutputBarrier};
+use machine::{Now, Out, OutputBarrier};
 use session::{Delivery, Session, Topic};
 use wire::command::CommandId;
 use wire::reply::Reply;
@@ -36,9 +36,29 @@ impl Node {
         if channel == HELLO_CHANNEL.as_bytes() && session.label.name.starts_with("sentinel-") {
             self.note_hello(message, cx.now);
         }
+        let reached = if self.scripting.guard().is_running() {
+            self.scripting.guard_mut().defer(Some(topic), channel, message);
+            self.subscriptions.count_receivers(topic, channel)
+        } else {
+            self.deliver_published(topic, args, session, cx.now, cx.out)
+        };
+        Reply::new(cx.buffer, session.protocol).integer(reached as i64);
+    }
+
+    /// Passes the message of such a request to the subscribers and the other servers. Returns the
+    /// number of local receivers.
+    pub(crate) fn deliver_published(
+        &mut self,
+        topic: Topic,
+        args: &[&[u8]],
+        session: &mut Session,
+        now: Now,
+        out: &mut Out,
+    ) -> usize {
+        let (channel, message) = (args[1], args[2]);
         // A logged message is delivered only once its reply is committed, so it is never repeated.
         self.stream.on_effect();
-        let is_in_history = self.keep_message(topic, args, cx.now.mono);
+        let is_in_history = self.keep_message(topic, args, now.mono);
         let is_kept = is_in_history || session.recorder().is_some();
         let batch = self.member.held_mut().and_then(|held| held.record_message(is_kept, session));
         let reached = self.subscriptions.publish(topic, channel, message, batch.is_some());
@@ -46,14 +66,14 @@ impl Node {
             Some(clustering) => {
                 let (channel, message) = (channel.into(), message.into());
                 let message = Message { sharded: topic == Topic::Shard, channel, message };
-                clustering.publish(message, batch, session, cx.out);
+                clustering.publish(message, batch, session, out);
             }
             None if is_in_history => {}
             // A message published on a replica reaches only that replica's subscribers.
             None if self.role.is_replicating() || self.replica_links.replicas().is_empty() => {}
             None => self.stream.queue_message(args),
         }
-        Reply::new(cx.buffer, session.protocol).integer(reached as i64);
+        reached
     }
 
     /// Runs a subscribe or unsubscribe command. Returns false for any other command.

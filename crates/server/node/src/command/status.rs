@@ -73,7 +73,7 @@ impl Node {
             (is_unsaved && !self.member.is_serving(), "cannot save nodes.conf"),
             (self.awaits_place(), "not in its place in the deployment"),
             (self.member.has_timed_out() && !is_spare, "no lossless lease"),
-            (self.scripting.is_slow(), "busy script"),
+            (self.scripting.is_slow() && self.scripting.holds_everything(), "busy script"),
         ];
         reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
     }

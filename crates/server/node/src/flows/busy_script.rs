@@ -1,5 +1,5 @@
-//! Background work while a long script has yielded: anything that neither modifies the dataset nor
-//! needs it to be consistent.
+//! Background work while a long script has yielded: anything that neither modifies the script's
+//! keys nor needs the dataset to be consistent.
 //!
 //! The script's effects are buffered until it ends, so replication PINGs precede them and never
 //! interleave. A running snapshot predates the script.
@@ -22,11 +22,28 @@ impl Node {
         if self.snapshot.is_running() {
             self.advance_snapshot(units, now, out);
         }
+        if !self.scripting.holds_everything() {
+            self.serve_during_script(now, out);
+        }
         self.replicate_replies();
         self.write_aof(now, out);
         self.release_replies(now, out);
         self.emit_stream(now, out);
         // A shutdown that saves was requested before the script began, so the script only reads.
         self.check_shutdown(now, out);
+        self.memory.free(&mut self.data.keyspace, out);
+    }
+
+    /// Completes the work of the clients that do not wait for the script.
+    fn serve_during_script(&mut self, now: Now, out: &mut Out) {
+        self.keep_users_verified(now, out);
+        if self.blocking.is_ready() {
+            self.serve_waiters(now, out);
+        }
+        if let Some(clustering) = &mut self.clustering {
+            clustering.check_lease(self.turn_began, now.mono, out);
+        }
+        self.send_push_messages(out);
+        self.advance_message_history(now.mono, out);
     }
 }

@@ -27,8 +27,7 @@ impl Node {
     /// Handles a message from the control plane.
     pub(crate) fn on_control_message(&mut self, payload: AnyMessage, now: Now, out: &mut Out) {
         let Ok(message) = payload.downcast::<ToNode>() else { return };
-        let urgent = matches!(*message, ToNode::Lease(_) | ToNode::ReportState);
-        if !urgent && self.scripting.paused().is_some() {
+        if self.scripting.paused().is_some() && self.awaits_script(&message) {
             // The message needs a consistent dataset, so it waits until the script has ended.
             return self.scripting.defer_message(*message);
         }
@@ -86,6 +85,20 @@ impl Node {
                 clustering.on_reply(number, &reply, &mut self.sessions, out);
             }
         }
+    }
+
+    /// Whether a message has to wait for the script that has yielded. Once one message waits, the
+    /// script holds everything, so the later ones keep their order.
+    fn awaits_script(&self, message: &ToNode) -> bool {
+        let is_harmless = match message {
+            ToNode::Lease(_) | ToNode::ReportState => return false,
+            ToNode::Message(_) | ToNode::Forwarded { .. } => true,
+            ToNode::Topology(new) => {
+                self.clustering.as_ref().is_some_and(|own| own.routes_like(new))
+            }
+            _ => false,
+        };
+        !is_harmless || self.scripting.holds_everything()
     }
 
     /// Stops the writes for a manual failover, and reports the offset that the replica must reach.

@@ -138,6 +138,7 @@ impl Node {
             scripting: &self.scripting,
             aof_buffer: self.files.aof().buffered() as u64,
             cluster_links: self.clustering.as_ref().map_or(0, |cluster| cluster.bus_memory()),
+            long_read: self.long_reads.running_bytes(),
             export_link: self.slot_export.as_ref().and_then(|export| export.link()),
         }
     }
@@ -148,7 +149,7 @@ impl Node {
     }
 
     /// Whether `bytes` more would exceed `maxmemory`.
-    pub(super) fn lacks_room(&self, bytes: u64, out: &Out) -> bool {
+    pub(crate) fn lacks_room(&self, bytes: u64, out: &Out) -> bool {
         let (limit, users) = (self.config.memory.limit, self.memory_overhead());
         limit > 0
             && (bytes > limit

@@ -27,6 +27,7 @@ impl Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
             acl, certificates, slot_import, slot_pause, replays, isolation, proxy_start, member,
+            long_reads,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
@@ -59,6 +60,7 @@ impl Node {
         }
         limits.forget(conn);
         listings.forget(conn);
+        long_reads.take(conn);
         monitors.forget(conn);
         replays.forget(conn);
         files.forget(conn);
@@ -96,6 +98,7 @@ impl Node {
             rewriting: _, oom: _, file_ids: _, rescue: _, slot_stats: _,
             acl: _, slot_jobs: _, slot_markers: _, role: _, replays: _,
             shared: _, provisional: _, set_aside_files: _, proxy_start: _, own_hash_seed: _,
+            long_reads: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         earliest(&[

@@ -2,8 +2,9 @@
 
 use crate::node::Node;
 use crate::overwrites::OVERWRITE_EVENTS;
+use crate::scripting::ScriptGuard;
 use machine::Out;
-use session::{Session, Topic};
+use session::{Session, Subscriptions, Topic};
 use store::events::{Event, EventClasses};
 use wire::command::keys::uses::NOT_KEY;
 use wire::command::{self, Command};
@@ -55,7 +56,7 @@ impl Node {
         }
         let mut emit = |kind: &str, name: &[u8], message: &[u8]| {
             let channel = [format!("__{kind}@{db}__:").as_bytes(), name].concat();
-            self.subscriptions.publish(Topic::Channel, &channel, message, true);
+            publish(&mut self.subscriptions, self.scripting.guard_mut(), &channel, message);
         };
         if self.config.clients.keyspace_events.by_key {
             emit("keyspace", key, event.name.as_bytes());
@@ -71,7 +72,8 @@ impl Node {
         let mut emit = |letter, kind: &str, channel: &[&[u8]], message: &[&[u8]]| {
             if config.has(letter) && !fields.is_empty() {
                 let channel = [format!("__{kind}@{db}__:").into_bytes(), channel.concat()].concat();
-                self.subscriptions.publish(Topic::Channel, &channel, &message.concat(), true);
+                let guard = self.scripting.guard_mut();
+                publish(&mut self.subscriptions, guard, &channel, &message.concat());
             }
         };
         let counted = |text: &[u8]| [format!("{}:", text.len()).as_bytes(), text].concat();
@@ -110,5 +112,19 @@ impl Node {
                 self.tracking.remember(session, key);
             }
         }
+    }
+}
+
+/// Publishes a keyspace notification, or defers it while its write can still be undone.
+fn publish(
+    subscriptions: &mut Subscriptions,
+    guard: &mut ScriptGuard,
+    channel: &[u8],
+    text: &[u8],
+) {
+    if guard.is_running() {
+        guard.defer(None, channel, text);
+    } else {
+        subscriptions.publish(Topic::Channel, channel, text, true);
     }
 }

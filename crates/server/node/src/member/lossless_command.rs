@@ -11,7 +11,7 @@ use authority::restart::StartupData;
 use cluster::NodeId;
 use cluster::message::{FailoverCause, ToCluster};
 use lossless::{Access, Address, Failure, Generation, Motive, Record};
-use machine::{Level, Peer};
+use machine::{Level, Now, Out, Peer};
 use session::{Awaited, Requests, Session};
 use wire::command::{self, CommandId};
 use wire::reply::Reply;
@@ -127,10 +127,15 @@ impl Node {
 
     /// LOSSLESS FORGET.
     pub(crate) fn lossless_forget(&mut self, session: &Session, cx: &mut RequestContext<'_>) {
-        if self.member.is_absent() {
-            return Reply::new(cx.buffer, session.protocol).ok();
+        if !self.member.is_absent() {
+            self.forget_deployment("LOSSLESS FORGET", cx.now, cx.out);
         }
-        self.disconnect_held("LOSSLESS FORGET", cx.out);
+        Reply::new(cx.buffer, session.protocol).ok();
+    }
+
+    /// Leaves the deployment and the shard without asking any other server.
+    pub(super) fn forget_deployment(&mut self, why: &str, now: Now, out: &mut Out) {
+        self.disconnect_held(why, out);
         let record = self.member.record().cloned();
         self.leave_deployment();
         self.member.get_mut().lossless.renew_id();
@@ -139,9 +144,8 @@ impl Node {
             .lossless
             .upstream_mut()
             .decline(record.filter(|_| self.primary_link.is_up()));
-        self.end_lossless(cx.now, cx.out);
-        self.primary_link.retry_now(cx.now.mono);
-        Reply::new(cx.buffer, session.protocol).ok();
+        self.end_lossless(now, out);
+        self.primary_link.retry_now(now.mono);
     }
 
     /// Keeps CLUSTER SETSLOT from giving a slot to a primary that could not serve it. Returns

@@ -212,6 +212,27 @@ impl Node {
         }
     }
 
+    /// Undoes an adoption that a failover has interrupted before there was a shard. As a member,
+    /// this server would refuse to replicate from its successor, which the manager has to adopt.
+    fn check_adoption(&mut self, own: &Report, now: Now, out: &mut Out) {
+        let manager = &self.member.get().manager;
+        let is_primary = |node: &Report| node.replication.has_data && !node.replication.is_replica;
+        let peers = || manager.reports().map(|(_, peer)| peer).filter(|peer| peer.run != own.run);
+        let is_interrupted = self.is_member()
+            && self.clustering.is_none()
+            && !self.member.is_enrolled()
+            && !self.is_superseded()
+            && is_primary(own)
+            && manager.reaches_all_peers()
+            && peers().all(|peer| peer.deployment.is_none())
+            && peers().any(is_primary);
+        if is_interrupted {
+            let why = "another server has become a primary during this server's adoption";
+            out.log(Level::Warning, format_args!("Leaving the deployment '{}': {why}", own.name));
+            self.forget_deployment(why, now, out);
+        }
+    }
+
     /// Stops a member if the reports show a later generation, or its own original.
     fn check_generation(&mut self, own: &Report, now: Now, out: &mut Out) {
         // This is saved at once, because the server may restart before it has loaded its data.
@@ -312,34 +333,12 @@ impl Node {
         let (mut own, cluster) = (self.own_report(now), self.cluster_nodes());
         self.hand_over_users(&mut own, now, out);
         self.advance_libraries(&own, now, out);
-        let others = self.member_addresses(&cluster, now.mono);
-        let is_isolated = self.is_isolated(now.mono);
-        let wants_pop_hold = self.shutdown.pop_hold_deadline().is_some();
-        let is_urgent = self.member.get().changes.needs_reports()
-            || self.member.get().libraries.has_clients()
-            || self.member.get().verification.deadline().is_some()
-            || self.shutdown.departure().is_some()
-            || wants_pop_hold;
-        let settings = self.shared.get();
-        let situation = Situation {
-            own: &own,
-            cluster: &cluster,
-            others: &others,
-            is_isolated,
-            has_library_update: self.member.get().libraries.is_pending(),
-            settings,
-            is_urgent,
-            wants_pop_hold,
-        };
-        if let Some(step) = self.member.get_mut().manager.advance(situation, now.mono, out) {
-            out.log(Level::Notice, format_args!("Deployment '{}': {step}", own.name));
-            self.event_log.record(Entry::new("deployment-step", now).with("step", step));
-            self.save_history(now, out);
-        }
+        self.advance_manager(&own, &cluster, now, out);
         self.begin_missing_settings(&own, &cluster, now);
         self.advance_changes(&own, &cluster, now, out);
         self.verify_sessions(now);
         self.save_trust_code(now, out);
+        self.check_adoption(&own, now, out);
         self.update_placement(&own);
         self.check_generation(&own, now, out);
         self.restart_declared_clone(&own, out);
@@ -353,6 +352,43 @@ impl Node {
         }
         self.check_departure(&own, now, out);
         self.update_gates();
+    }
+
+    /// Goes on polling the peers during a script, so that new clients can log in. Changes of this
+    /// server's settings, functions and role wait until the script has ended.
+    pub(crate) fn keep_users_verified(&mut self, now: Now, out: &mut Out) {
+        if self.member.mode().is_declared() && self.member.get().manager.deadline() <= now.mono {
+            self.advance_manager(&self.own_report(now), &self.cluster_nodes(), now, out);
+            self.verify_sessions(now);
+        }
+    }
+
+    /// Polls the peers and, if this server is the manager, begins the next step.
+    fn advance_manager(&mut self, own: &Report, cluster: &[ClusterNode], now: Now, out: &mut Out) {
+        let others = self.member_addresses(cluster, now.mono);
+        let is_isolated = self.is_isolated(now.mono);
+        let wants_pop_hold = self.shutdown.pop_hold_deadline().is_some();
+        let is_urgent = self.member.get().changes.needs_reports()
+            || self.member.get().libraries.has_clients()
+            || self.member.get().verification.deadline().is_some()
+            || self.shutdown.departure().is_some()
+            || wants_pop_hold;
+        let settings = self.shared.get();
+        let situation = Situation {
+            own,
+            cluster,
+            others: &others,
+            is_isolated,
+            has_library_update: self.member.get().libraries.is_pending(),
+            settings,
+            is_urgent,
+            wants_pop_hold,
+        };
+        if let Some(step) = self.member.get_mut().manager.advance(situation, now.mono, out) {
+            out.log(Level::Notice, format_args!("Deployment '{}': {step}", own.name));
+            self.event_log.record(Entry::new("deployment-step", now).with("step", step));
+            self.save_history(now, out);
+        }
     }
 
     /// Tells a cluster's proxy whether this node has the settings of a deployment.

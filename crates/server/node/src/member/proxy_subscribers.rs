@@ -29,9 +29,10 @@ impl Node {
         self.may_lead_message_history() && self.member.get().reply_table.messages().is_on()
     }
 
-    /// The position for a frame. The messages of a script that has yielded are not replicated yet.
+    /// The position for a frame. A script that holds everything may have messages that are not
+    /// replicated yet.
     pub(crate) fn message_position(&self) -> u64 {
-        let is_known = self.leads_message_history() && self.scripting.paused().is_none();
+        let is_known = self.leads_message_history() && !self.scripting.holds_everything();
         if is_known { self.member.get().reply_table.messages().position() } else { 0 }
     }
 

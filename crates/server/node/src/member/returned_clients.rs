@@ -54,6 +54,7 @@ impl Node {
         let clients: BTreeSet<ConnId> = clients.map(|session| session.conn).collect();
         let mut delayed = self.pause.take_of(&clients);
         delayed.extend(clients.iter().filter_map(|conn| self.blocking.take(*conn)));
+        delayed.extend(clients.iter().filter_map(|conn| self.long_reads.take(*conn)));
         let delayed: BTreeMap<ConnId, DelayedRequest> =
             delayed.into_iter().map(|request| (request.conn, request)).collect();
         for conn in clients {
@@ -88,6 +89,7 @@ fn can_move(session: &Session) -> bool {
     let mut waiting = session.waiting;
     waiting.end(Awaited::Pause);
     waiting.end(Awaited::Elements);
+    waiting.end(Awaited::LongRead);
     session.modes == restorable
         && !waiting.is_on()
         && !session.closing

@@ -446,9 +446,15 @@ impl Aof {
     /// for.
     #[inline]
     pub(crate) fn record_write(&mut self, key: Option<Hash>) -> u64 {
-        let batch = self.writer.as_ref().map_or(0, AofWriter::next);
+        let batch = self.next_batch();
         self.recent.note(key, batch);
         batch
+    }
+
+    /// The batch that gets the writes of this event-loop iteration.
+    #[inline]
+    pub(crate) fn next_batch(&self) -> u64 {
+        self.writer.as_ref().map_or(0, AofWriter::next)
     }
 
     /// Takes commands of a replica that are for the file but not in the replication stream.

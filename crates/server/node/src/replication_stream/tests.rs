@@ -78,10 +78,10 @@ fn a_script_that_has_yielded_holds_back_only_its_own_messages() {
     stream.queue_message(&[b"SPUBLISH", b"a", b"2"]);
     stream.emit_messages();
     stream.emit_messages();
-    assert_eq!(names(&stream), ["PUBLISH"]);
+    assert_eq!(names(&stream), ["SELECT", "PUBLISH"]);
     stream.end_transaction();
     stream.emit_messages();
-    assert_eq!(names(&stream), ["PUBLISH", "SELECT", "SET", "SPUBLISH"]);
+    assert_eq!(names(&stream), ["SELECT", "PUBLISH", "SELECT", "SET", "SPUBLISH"]);
 }
 
 #[test]

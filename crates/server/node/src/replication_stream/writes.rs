@@ -1,23 +1,10 @@
-//! Appends the effects of a primary's commands and transactions.
+//! Appends the effects of a primary's commands.
 
 use super::{EXEC, MULTI, ReplicationStream};
 use crate::stream_note::StreamNote;
 use store::effects::EffectsSummary;
 use wire::command::{self, CommandId};
 use wire::request::encode;
-
-#[derive(Default)]
-pub(super) struct Transaction {
-    bytes: Vec<u8>,
-    /// The SELECT for the first command, which goes before MULTI.
-    select: Vec<u8>,
-    /// The number of commands, excluding SELECT.
-    commands: u32,
-    /// Effects are currently not propagated.
-    muted: bool,
-    /// The length of the queued pub/sub messages that were published before it began.
-    pub(super) earlier_messages: usize,
-}
 
 /// The effects of one command.
 pub(crate) struct Change<'c> {
@@ -29,6 +16,13 @@ pub(crate) struct Change<'c> {
     pub(crate) args: &'c [&'c [u8]],
     /// The request as received, if it arrived in one piece.
     pub(crate) raw: &'c [u8],
+}
+
+/// The command that selects a database.
+pub(super) fn select(db: u32) -> Vec<u8> {
+    let mut command = Vec::new();
+    encode::<[u8]>(&[b"SELECT", db.to_string().as_bytes()], &mut command);
+    command
 }
 
 impl ReplicationStream {
@@ -44,15 +38,12 @@ impl ReplicationStream {
         self.last_own_write = Some(backlog.end());
         let EffectsSummary { verbatim, independent: apart, .. } = change.taken;
         let commands = change.taken.commands + u32::from(verbatim);
-        let mut select = Vec::new();
-        if self.selected != Some(change.db) {
-            self.selected = Some(change.db);
-            encode::<[u8]>(&[b"SELECT", change.db.to_string().as_bytes()], &mut select);
-        }
         if let Some(transaction) = &mut self.transaction {
-            return transaction.add(&select, commands, change);
+            return transaction.add(commands, change);
         }
-        backlog.push(&select);
+        if self.selected.replace(change.db) != Some(change.db) {
+            backlog.push(&select(change.db));
+        }
         let bracket = commands > 1 && !apart;
         if bracket {
             backlog.push(MULTI);
@@ -97,56 +88,5 @@ impl ReplicationStream {
     #[inline]
     pub(crate) fn take_rename(&mut self, name: &[u8]) -> Option<CommandId> {
         self.apply_state.rename.take_if(|(new, _)| new == name).map(|(_, id)| id)
-    }
-
-    /// Suspends or resumes propagation within the transaction, for `redis.set_repl`.
-    pub(crate) fn set_muted(&mut self, muted: bool) {
-        if let Some(transaction) = &mut self.transaction {
-            transaction.muted = muted;
-        }
-    }
-
-    /// Whether propagation is suspended, so that current writes will never reach the AOF.
-    #[inline]
-    pub(crate) fn is_muted(&self) -> bool {
-        self.transaction.as_ref().is_some_and(|transaction| transaction.muted)
-    }
-
-    /// Starts buffering effects as one transaction.
-    pub(crate) fn begin_transaction(&mut self) {
-        let earlier_messages = self.messages.len();
-        self.transaction = Some(Transaction { earlier_messages, ..Transaction::default() });
-    }
-
-    /// Appends the buffered effects, in MULTI/EXEC if there are several commands. Returns whether
-    /// anything was appended.
-    pub(crate) fn end_transaction(&mut self) -> bool {
-        let Some(transaction) = self.transaction.take().filter(|all| all.commands > 0) else {
-            return false;
-        };
-        self.on_effect();
-        let Some(backlog) = &mut self.backlog else { return false };
-        let bracket = transaction.commands > 1;
-        backlog.push(&transaction.select);
-        if bracket {
-            backlog.push(MULTI);
-        }
-        backlog.push(&transaction.bytes);
-        if bracket {
-            backlog.push(EXEC);
-        }
-        true
-    }
-}
-
-impl Transaction {
-    fn add(&mut self, select: &[u8], commands: u32, change: &Change<'_>) {
-        let first = if self.commands == 0 { &mut self.select } else { &mut self.bytes };
-        first.extend_from_slice(select);
-        self.commands += commands;
-        self.bytes.extend_from_slice(change.effects);
-        if change.taken.verbatim {
-            encode(change.args, &mut self.bytes);
-        }
     }
 }

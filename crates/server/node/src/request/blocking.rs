@@ -53,7 +53,7 @@ impl Node {
     pub(super) fn serve_ready(&mut self, session: &Session, cx: &mut RequestContext<'_>) {
         if self.blocking.is_ready()
             && session.transaction.running.is_none()
-            && self.scripting.paused().is_none()
+            && !self.scripting.holds_everything()
         {
             self.advance_clock(cx.out.ticks(), session, cx);
             self.serve_waiters(cx.now, cx.out);
@@ -68,6 +68,12 @@ impl Node {
         let splices = std::mem::take(&mut self.data.splices);
         self.blocking.serve(true);
         while let Some((name, waiting)) = self.blocking.next_ready() {
+            if self.scripting.paused().is_some()
+                && self.scripting.holds(self.data.keyspace.hash(&name.0))
+            {
+                self.blocking.hold_key(name);
+                continue;
+            }
             let mut waiting = waiting.into_iter();
             while let Some(held) = self.next_served(&name, &mut waiting, now, out) {
                 self.run_held(&held, Awaited::Elements, now, out);

@@ -10,7 +10,7 @@ use session::acl::Violation;
 use session::gate::is_subscription;
 use session::{Awaited, Handled, Replies, ServerContext, Session, admission, gate};
 use store::access::AccessClock;
-use store::command::{Context, Data, Expired, Handler, Request};
+use store::command::{Context, Data, Estimator, Expired, Handler, Request};
 use store::effects::EffectsSummary;
 use store::keyspace::DbSlot;
 use wire::command::{self, Command, CommandId};
@@ -23,6 +23,8 @@ pub(crate) struct CommandDispatch {
     pub(crate) demands: u32,
     /// Its handler, if it works on data.
     pub(crate) handler: Option<Handler>,
+    /// Predicts its cost, if it is a read that can be long.
+    pub(crate) estimator: Option<Estimator>,
     /// Its running time is bounded by the size of the request.
     pub(crate) brief: bool,
 }
@@ -34,6 +36,7 @@ pub(crate) fn specs() -> Vec<CommandDispatch> {
         .map(|spec| CommandDispatch {
             demands: gate::demands(spec) | if accesses_data(spec) { gate::DATA } else { 0 },
             handler: store::command::handler(spec.id),
+            estimator: store::command::estimator(spec.id),
             brief: spec.flags.has(command::flag::FAST) || spec.complexity.starts_with("O(1)"),
         })
         .collect()
@@ -128,7 +131,11 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         let start = cx.buffer.len();
-        match self.specs[spec.id as usize].handler {
+        let CommandDispatch { handler, estimator, .. } = self.specs[spec.id as usize];
+        match handler {
+            Some(handler)
+                if let Some(estimator) = estimator
+                    && self.divert_long_read((spec, handler, estimator), session, call, cx) => {}
             Some(handler) => {
                 let db_slot = DbSlot::new(session.db, call.slot);
                 self.apply(handler, session, db_slot, &call.request, cx);
@@ -138,7 +145,7 @@ impl Node {
         if self.data.effects.changes() != 0 {
             let taken = self.commit_taking(session.db, call.request.args, call.raw);
             session.written.offset = Some(self.stream.end());
-            if self.files.aof().is_on() && !self.stream.is_muted() {
+            if self.files.aof().is_on() && self.stream.is_final() {
                 let key = spec.one_key.then_some(call.request.hash);
                 session.written.batch = self.files.aof_mut().record_write(key);
             }
@@ -179,8 +186,8 @@ impl Node {
         if self.data.block.is_some() && self.block(spec, session, call, start, cx) {
             return;
         }
-        if session.waiting.is_for(Awaited::Script) {
-            // It is measured when its script ends.
+        if session.waiting.is_for(Awaited::Script) || session.waiting.is_for(Awaited::LongRead) {
+            // It is measured when it ends.
             return;
         }
         self.serve_ready(session, cx);
@@ -382,7 +389,8 @@ impl Node {
         call: &Call<'_>,
         cx: &mut RequestContext<'_>,
     ) {
-        if let Some(why) = self.busy(spec) {
+        let ignores_script = self.runs_during_script(spec, session, call, cx.out);
+        if !ignores_script && let Some(why) = self.busy(spec) {
             return self.refuse(session, call, &CommandRejection::Error(why.into()), cx);
         }
         if self.active_gates & gate::DEPLOYMENT != 0
@@ -393,7 +401,11 @@ impl Node {
         if self.slot_pause.is_on() && self.hold_for_slot(spec, session, call, cx) {
             return;
         }
-        if !self.scripting.is_slow() && self.hold_back(spec, session, call) {
+        let may_wait = ignores_script || !self.scripting.is_slow();
+        if may_wait && self.hold_for_move(spec, session, call) {
+            return;
+        }
+        if may_wait && !ignores_script && self.hold_for_pause(spec, session, call) {
             return;
         }
         arm_reply_skip(session);

@@ -60,9 +60,9 @@ impl Node {
         }
     }
 
-    /// Postpones a request if its keys are being migrated or clients are paused. Returns whether it
-    /// did.
-    pub(super) fn hold_back(
+    /// Postpones a request if its keys or its client are about to move to another server. Returns
+    /// whether it did.
+    pub(super) fn hold_for_move(
         &mut self,
         spec: &'static Command,
         session: &mut Session,
@@ -81,8 +81,17 @@ impl Node {
         if is_late_pop {
             let held = self.keep(spec, session, call, Awaited::Pause);
             self.pause.postpone(held);
-            return true;
         }
+        is_late_pop
+    }
+
+    /// Postpones a request if clients are paused. Returns whether it did.
+    pub(super) fn hold_for_pause(
+        &mut self,
+        spec: &'static Command,
+        session: &mut Session,
+        call: &Call<'_>,
+    ) -> bool {
         if !self.pause.is_on() || self.replica_links.is_attached(session.conn) {
             return false;
         }

@@ -2,14 +2,15 @@
 //!
 //! A script runs in its client's session, and its effects are replicated as one unit. A long script
 //! yields; until it ends nothing else touches the data, as during CLIENT PAUSE. After
-//! `busy-reply-threshold`, other clients get BUSY errors instead of waiting.
+//! `busy-reply-threshold`, other clients get BUSY errors instead of waiting. Under
+//! `script-time-limit`, that applies only to the script's own keys: see `script_guard.rs`.
 
 use super::script_host::ScriptHost;
 use super::{Call, RequestContext, admit};
 use crate::blocked::hold;
 use crate::node::Node;
 use crate::scripting::{
-    Callee, PendingTransaction, ScriptRules, ScriptRun, ScriptSessionState, ScriptSha,
+    Callee, PendingTransaction, ScriptRules, ScriptRun, ScriptSessionState, ScriptSha, StopCause,
 };
 use machine::{Level, Now, Out};
 use script::{Flags, Outcome, digest};
@@ -156,6 +157,8 @@ impl Node {
             self.stream.begin_transaction();
             session.transaction.running = Some(1);
         }
+        self.begin_guard(within, cx.out);
+        let start = cx.buffer.len();
         let mut reply = Reply::new(cx.buffer, session.protocol);
         run.own.swap(session);
         let called = run.callee.clone();
@@ -163,6 +166,7 @@ impl Node {
         let when = (cx.now, cx.stamp);
         let mut caller = ScriptHost::new(self, session, &mut run, (cx.out, when));
         let outcome = engine.start(&called.script, call, &mut caller, &mut reply);
+        let outcome = self.pause_if_stopped(outcome, cx.buffer, start);
         run.own.swap(session);
         self.scripting.put_back(engine);
         self.scripting.set_error_counted(outcome == Outcome::Failed);
@@ -170,17 +174,29 @@ impl Node {
             run.request.push(spec, args, &[]);
             session.waiting.begin_with(Awaited::Script, args);
             self.pause.hold(hold::SCRIPT, true);
+            self.suspend_guard(&run);
             self.scripting.pause(Box::new(run));
             cx.out.more_work(SHARE);
             return;
         }
-        self.end_script(&run, session);
+        self.end_script(&run, session, cx);
         // The command's duration includes all the script's calls.
         cx.ticks = run.ticks;
     }
 
+    /// A script that was stopped in this time slice may have caught the error and returned. Its
+    /// reply at `start` is void, and the next event-loop iteration begins to undo its writes.
+    fn pause_if_stopped(&self, outcome: Outcome, buffer: &mut Vec<u8>, start: usize) -> Outcome {
+        if self.scripting.guard().stop_cause().is_none() {
+            return outcome;
+        }
+        buffer.truncate(start);
+        Outcome::Paused
+    }
+
     /// Propagates the effects of a finished script.
-    fn end_script(&mut self, run: &ScriptRun, session: &mut Session) {
+    fn end_script(&mut self, run: &ScriptRun, session: &mut Session, cx: &mut RequestContext<'_>) {
+        self.end_guard(session, cx.now, cx.out);
         self.stream.set_muted(false);
         if !run.in_transaction {
             session.transaction.running = None;
@@ -221,11 +237,18 @@ impl Node {
         let mut buffer = if gone { Vec::new() } else { out.take_reply(run.conn) };
         let before = buffer.len();
         let mut reply = Reply::new(&mut buffer, session.protocol);
-        run.own.swap(&mut session);
-        let (name, stamp) = (run.callee.name.clone(), self.config.stamp(now));
-        let mut caller = ScriptHost::new(self, &mut session, &mut run, (out, (now, stamp)));
-        let outcome = engine.resume(&name, &mut caller, &mut reply);
-        run.own.swap(&mut session);
+        let stamp = self.config.stamp(now);
+        self.resume_guard(&run, now, out);
+        let outcome = if let Some(cause) = self.scripting.guard().stop_cause() {
+            self.undo_script((&mut run, &mut engine), cause, &mut reply, (now, out))
+        } else {
+            let name = run.callee.name.clone();
+            run.own.swap(&mut session);
+            let mut caller = ScriptHost::new(self, &mut session, &mut run, (out, (now, stamp)));
+            let outcome = engine.resume(&name, &mut caller, &mut reply);
+            run.own.swap(&mut session);
+            self.pause_if_stopped(outcome, &mut buffer, before)
+        };
         self.scripting.put_back(engine);
         self.current_client = acting;
         self.scripting.set_error_counted(outcome == Outcome::Failed);
@@ -272,7 +295,7 @@ impl Node {
         let position = self.stream.end();
         // It may have published a message before it yielded.
         self.stream.on_effect();
-        self.end_script(run, session);
+        self.end_script(run, session, cx);
         self.pause.hold(hold::SCRIPT, false);
         self.scripting.set_slow(false);
         session.waiting.end(Awaited::Script);
@@ -312,6 +335,7 @@ impl Node {
 
     /// Runs the work that waited for a yielded script to end.
     fn after_script(&mut self, now: Now, out: &mut Out) {
+        self.blocking.release_held_keys();
         if self.blocking.is_ready() {
             self.serve_waiters(now, out);
         }
@@ -333,6 +357,7 @@ impl Node {
         } else {
             self.sessions.put_back(session);
         }
+        self.suspend_guard(&run);
         self.scripting.pause(run);
     }
 
@@ -372,12 +397,17 @@ impl Node {
     pub(crate) fn kill_script(&mut self, function: bool, reply: &mut Reply<'_>) {
         match self.scripting.paused() {
             None => reply.error("NOTBUSY No scripts in execution right now."),
-            Some(run) if run.wrote => reply.error(
+            Some(run) if run.wrote && !self.scripting.guard().is_on() => reply.error(
                 "UNKILLABLE Sorry the script already executed write commands against the dataset. \
                  You can either wait the script termination or kill the server in a hard way using \
                  the SHUTDOWN NOSAVE command.",
             ),
             Some(run) if run.callee.function != function => reply.error(self.busy_error()),
+            Some(run) if run.wrote => {
+                let cause = StopCause::Kill(run.callee.kill_command());
+                self.scripting.guard_mut().stop(cause);
+                reply.ok();
+            }
             Some(_) => {
                 self.scripting.kill();
                 reply.ok();

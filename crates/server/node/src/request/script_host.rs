@@ -16,6 +16,9 @@ use wire::reply::{Protocol, Reply};
 
 const NOT_LOCAL: &str = "ERR Script attempted to access a non local key in a cluster node";
 
+/// A guarded script yields after commands that have taken this many milliseconds together.
+const SLICE_MILLIS: u64 = 4;
+
 /// The script engine's interface to the node, for one run of a client's script.
 pub(super) struct ScriptHost<'c> {
     node: &'c mut Node,
@@ -26,6 +29,8 @@ pub(super) struct ScriptHost<'c> {
     /// The wall clock at the start of this time slice.
     wall: UnixMicros,
     stamp: AccessClock,
+    /// The ticks that the commands of this time slice have taken.
+    command_ticks: u64,
 }
 
 impl<'c> ScriptHost<'c> {
@@ -37,12 +42,15 @@ impl<'c> ScriptHost<'c> {
     ) -> Self {
         // Key expiry sees a frozen clock during a script, but leases still expire.
         let (wall, now) = (now.wall, Now { wall: run.began.wall, ..now });
-        ScriptHost { node, session, run, out, now, wall, stamp }
+        ScriptHost { node, session, run, out, now, wall, stamp, command_ticks: 0 }
     }
 
     /// Checks whether a command may run, in Redis's order.
     fn admit(&mut self, spec: &'static Command, call: &Call<'_>) -> Result<(), String> {
         let args = call.request.args;
+        if let Some(cause) = self.node.scripting.guard().stop_cause() {
+            return Err(cause.to_string());
+        }
         if !spec.accepts(args.len()) {
             return Err("ERR Wrong number of args calling Redis command from script".into());
         }
@@ -81,6 +89,10 @@ impl<'c> ScriptHost<'c> {
             return Err("OOM command not allowed when used memory > 'maxmemory'.".into());
         }
         self.run.wrote |= writes;
+        let guard = self.node.scripting.guard_mut();
+        if guard.is_on() {
+            guard.held_mut().add(spec, args, call.request.hash, &self.node.data.keyspace);
+        }
         self.route(spec, call)
     }
 
@@ -146,7 +158,23 @@ impl Host for ScriptHost<'_> {
         } else {
             self.node.run_from_script(spec, self.session, &call, &mut cx);
         }
-        self.node.statistics.nested_ticks += cx.ticks.saturating_sub(ticks);
+        let spent = cx.ticks.saturating_sub(ticks);
+        self.node.statistics.nested_ticks += spent;
+        self.command_ticks += spent;
+    }
+
+    fn ends_slice(&mut self) -> bool {
+        if !self.node.scripting.guard().is_on() {
+            return false;
+        }
+        self.node.check_script_memory(self.out);
+        let is_over =
+            self.command_ticks > SLICE_MILLIS * self.node.statistics.thresholds.millisecond;
+        if is_over {
+            // The script may be unable to yield, and then gets a limited number of further slices.
+            self.command_ticks = 0;
+        }
+        is_over || self.node.scripting.guard().stop_cause().is_some()
     }
 
     fn set_protocol(&mut self, protocol: Protocol) {

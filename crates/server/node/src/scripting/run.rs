@@ -40,7 +40,7 @@ pub(crate) struct ScriptRun {
     pub(crate) rules: ScriptRules,
     /// The slot of the keys that it has used.
     pub(crate) slot: Option<u16>,
-    /// It has run a write command, so it can no longer be killed.
+    /// It has run a write command. Without a guard, it can then no longer be killed.
     pub(crate) wrote: bool,
     /// The script is part of a transaction that continues after it.
     pub(crate) in_transaction: bool,

@@ -66,6 +66,11 @@ impl Budget {
         self.left.set(self.left.get().saturating_sub(COMMAND_COST));
     }
 
+    /// Ends the time slice at the script's next step.
+    pub(crate) fn exhaust(&self) {
+        self.left.set(0);
+    }
+
     /// Charges for memory growth, given the VM's current usage.
     fn charge_memory(&self, bytes: usize) {
         let grown = bytes.saturating_sub(self.bytes.replace(bytes)) / BYTES_PER_STEP;

@@ -34,6 +34,32 @@ fn nothing_reveals_a_write_before_the_replica_has_it() {
 }
 
 #[test]
+fn a_long_read_waits_for_the_commit_of_what_it_shows() {
+    let mut d = shard(volatile);
+    crate::long_reads::fill(&mut d);
+    d.world.pause(d.machines[1]);
+    send(&mut d, 0, &["SADD s new"]);
+    let reader = send(&mut d, 0, &["SINTERCARD 2 s s"]);
+    assert!(replies(&reader).is_empty());
+    d.world.resume(d.machines[1]);
+    d.world.run_for(Span::millis(100));
+    assert_eq!((replies(&reader), d.count(0, "long_reads")), (vec![":25001".into()], 1));
+}
+
+#[test]
+fn a_long_script_delays_neither_the_manager_nor_a_new_client() {
+    let mut d = shard(durable);
+    d.ask(0, "CONFIG SET busy-reply-threshold 100");
+    d.send(0, request(&[b"EVAL", b"redis.call('incr', 'old') while true do end", b"0"]));
+    crate::script_limit::pass(&mut d, 6000);
+    let client = d.send(0, ["GET old", "INCR other"].map(line).concat());
+    crate::script_limit::pass(&mut d, 200);
+    let [held, other] = <[String; 2]>::try_from(replies(&client)).unwrap();
+    assert!(held.starts_with("-BUSY ") && other == ":1", "{held} {other}");
+    assert_eq!((0..5).map(|server| d.logged(server, "replies: BUSY")).sum::<usize>(), 0);
+}
+
+#[test]
 fn a_read_of_a_committed_key_does_not_wait() {
     let mut d = shard(volatile);
     d.world.pause(d.machines[1]);

@@ -25,6 +25,10 @@ const TIMEOUT: Span = Span::secs(60);
 /// spare.
 pub(super) const PROXY_HOST: usize = 3;
 
+/// A script that yields twice between its writes, while the other clients go on.
+const SLOW_INCREMENT: &str =
+    "redis.call('incrby',KEYS[1],5)for\ti=1,5e5\tdo\tend\treturn(redis.call('decrby',KEYS[1],4))";
+
 /// What these clients have seen.
 #[derive(Default)]
 pub(super) struct Observations {
@@ -116,6 +120,9 @@ impl CountingClient {
             _ if self.is_consumer => add("BLPOP queue 0".into(), Expected::Popped),
             0 | 1 => add(format!("GET {key}"), Expected::Counter),
             2 => add(format!("SET {key} 0 NX"), Expected::Created),
+            3 if self.counter.is_some_and(|counter| counter % 16 == 1) => {
+                add(format!("EVAL {SLOW_INCREMENT} 1 {key}"), Expected::Incremented);
+            }
             3 => add(
                 format!("EVAL return(redis.call('incr',KEYS[1])) 1 {key}"),
                 Expected::Incremented,

@@ -1,0 +1,100 @@
+//! The reads that run on another thread, and the clients that wait for them.
+//!
+//! One read runs at a time, so that only one reply is being built.
+//! See docs/internals/long-requests.md.
+
+use crate::delayed_request::DelayedRequest;
+use machine::{AnyMessage, ConnId, Job, Out, Ticket};
+use std::collections::VecDeque;
+use store::command::Cost;
+use store::frozen_read::{FrozenRead, SplicedReply};
+
+/// A read whose client waits.
+pub(crate) struct LongRead {
+    pub(crate) request: DelayedRequest,
+    /// The stopwatch when it arrived.
+    pub(crate) ticks: u64,
+    pub(crate) cost: Cost,
+}
+
+struct Running {
+    ticket: Ticket,
+    bytes: u64,
+    /// `None` if its client has left.
+    read: Option<LongRead>,
+}
+
+/// The running read and those behind it.
+#[derive(Default)]
+pub(crate) struct LongReads {
+    running: Option<Running>,
+    /// The job of a client that has left stays here, because dropping its keys can be slow.
+    queued: VecDeque<(Option<LongRead>, FrozenRead)>,
+    /// `long_reads`.
+    count: u64,
+}
+
+impl LongReads {
+    pub(crate) fn add(&mut self, read: LongRead, frozen: FrozenRead, out: &mut Out) {
+        self.count += 1;
+        self.queued.push_back((Some(read), frozen));
+        self.start_next(out);
+    }
+
+    fn start_next(&mut self, out: &mut Out) {
+        if self.running.is_some() {
+            return;
+        }
+        let Some((read, frozen)) = self.queued.pop_front() else { return };
+        let cost = read.as_ref().map(|read| read.cost);
+        let job = Job::new(move |_| match cost {
+            Some(cost) => Box::new(frozen.run(cost.reply_bytes)),
+            None => Box::new(()),
+        });
+        let bytes = cost.map_or(0, Cost::bytes);
+        self.running = Some(Running { ticket: out.offload_job(job.awaited()), bytes, read });
+    }
+
+    /// Whether a finished job is the running read.
+    pub(crate) fn awaits(&self, ticket: Ticket) -> bool {
+        self.running.as_ref().is_some_and(|running| running.ticket == ticket)
+    }
+
+    /// Takes the result of that job, and starts the next. Returns the reply if a client waits.
+    pub(crate) fn finish(
+        &mut self,
+        result: AnyMessage,
+        out: &mut Out,
+    ) -> Option<(LongRead, SplicedReply)> {
+        let read = self.running.take()?.read;
+        self.start_next(out);
+        Some((read?, *result.downcast().ok()?))
+    }
+
+    /// Gives up a client's read, and returns its request.
+    pub(crate) fn take(&mut self, conn: ConnId) -> Option<DelayedRequest> {
+        let running = self.running.iter_mut().map(|running| &mut running.read);
+        let mut reads = running.chain(self.queued.iter_mut().map(|(read, _)| read));
+        Some(reads.find_map(|read| read.take_if(|read| read.request.conn == conn))?.request)
+    }
+
+    /// The memory that the running read is expected to need. No key is evicted for it.
+    pub(crate) fn running_bytes(&self) -> u64 {
+        self.running.as_ref().map_or(0, |running| running.bytes)
+    }
+
+    /// The memory that the replies of the queued reads are expected to take.
+    pub(crate) fn queued_bytes(&self) -> u64 {
+        self.queued.iter().flat_map(|(read, _)| read).map(|read| read.cost.reply_bytes as u64).sum()
+    }
+
+    /// How many reads have been started on the other thread.
+    pub(crate) fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Resets that count, for CONFIG RESETSTAT.
+    pub(crate) fn reset_count(&mut self) {
+        self.count = 0;
+    }
+}

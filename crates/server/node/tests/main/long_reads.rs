@@ -1,0 +1,128 @@
+//! Reads of many elements, which run on another thread or are refused for lack of memory.
+
+use crate::deployment::{Deployment, line, replies, say};
+use machine::Span;
+
+/// Enough elements for a long read.
+const LEN: usize = 25_000;
+
+/// Fills a list, two sets, a sorted set, a hash and a stream, and sets two strings.
+pub(crate) fn fill(d: &mut Deployment) {
+    let script = format!(
+        "for i = 1, {LEN} do
+           local text = 'element:' .. i * 7919 % {LEN}
+           redis.call('rpush', 'l', text) redis.call('zadd', 'z', 0, text)
+           redis.call('sadd', 's', text) redis.call('sadd', 't', 'element:' .. i * 2)
+           redis.call('hset', 'h', text, i) redis.call('xadd', 'x', i .. '-1', 'f', text)
+         end
+         redis.call('mset', 'a', string.rep('ab', 400), 'b', string.rep('ba', 400))"
+    );
+    assert_eq!(d.ask_words(0, &[b"EVAL", script.as_bytes(), b"0"]), "(null)");
+}
+
+fn filled() -> Deployment {
+    let mut d = Deployment::new(1, 1);
+    fill(&mut d);
+    d
+}
+
+fn transaction_reply(d: &mut Deployment, command: &str) -> String {
+    d.ask_all(0, &["MULTI", command]);
+    d.ask(0, "EXEC")
+}
+
+#[test]
+fn each_long_read_has_the_reply_that_it_has_in_a_transaction() {
+    let mut d = filled();
+    let commands = "LRANGE l 5 -1; HGETALL h; HKEYS h; HVALS h; SMEMBERS s; DUMP z; \
+        ZRANGE z 0 -1 WITHSCORES; ZREVRANGE z 1 -2; ZRANGEBYSCORE z -inf 0; ZRANGEBYLEX z - +; \
+        ZREVRANGEBYSCORE z 0 0 LIMIT 1 24000; ZREVRANGEBYLEX z + -; XRANGE x - +; \
+        XREVRANGE x + 9 COUNT 24000; SUNION s none t; SINTER s t; SDIFF s t; SINTERCARD 2 s t; \
+        ZUNION 2 z t; ZINTER 2 z s; ZDIFF 2 z t; ZINTERCARD 2 z s; SORT l ALPHA DESC; SORT_RO l; \
+        LCS a b IDX; SRANDMEMBER s 30000; SUNION s h";
+    for (count, command) in (1..).zip(commands.split("; ")) {
+        let expected = transaction_reply(&mut d, command);
+        assert!(d.ask(0, command) == expected, "{command}");
+        assert_eq!(d.count(0, "long_reads"), count, "{command}");
+    }
+}
+
+#[test]
+fn short_reads_of_large_keys_and_reads_of_other_keys_run_at_once() {
+    let mut d = filled();
+    d.ask(0, "SADD small element:1");
+    let commands = "LRANGE l 0 99; LRANGE l x -1; ZRANGE z -10 -1; ZRANGEBYSCORE z 0 0 LIMIT 5 5; \
+        ZRANGEBYSCORE z 1 2; XRANGE x - + COUNT 10; XRANGE x 5 90; SINTER s small; SDIFF small s; \
+        SRANDMEMBER s; HRANDFIELD h 5; SORT l BY w_* LIMIT 0 1; SORT l ALPHA STORE sorted";
+    commands.split("; ").for_each(|command| drop(d.ask(0, command)));
+    assert_eq!(d.count(0, "long_reads"), 0);
+    assert_eq!(d.ask(0, "LLEN sorted"), format!(":{LEN}"));
+}
+
+#[test]
+fn a_read_shows_its_key_as_it_was_and_keeps_its_place_in_the_pipeline() {
+    let mut d = filled();
+    let expected = transaction_reply(&mut d, "LRANGE l 0 -1");
+    let clients = [(); 3].map(|()| d.sent(0, "PING"));
+    let [reader, skipper, writer] = &clients;
+    d.world.pause(d.machines[0]);
+    reader.borrow_mut().outgoing.push_back(["LRANGE l 0 -1", "LLEN l"].map(line).concat());
+    let skipped = ["CLIENT REPLY SKIP", "LRANGE l 0 -1", "ECHO next"];
+    skipper.borrow_mut().outgoing.push_back(skipped.map(line).concat());
+    d.world.run_for(Span::millis(10));
+    say(writer, "DEL l");
+    d.world.run_for(Span::millis(10));
+    d.world.resume(d.machines[0]);
+    d.world.run_for(Span::secs(1));
+    // The writer was served while the reader waited.
+    assert!(replies(reader) == ["PONG", &expected, ":0"]);
+    assert_eq!(replies(skipper), ["PONG", "next"]);
+    assert_eq!(replies(writer), ["PONG", ":1"]);
+    assert!(d.info(0, "cmdstat_lrange").starts_with("calls=3,"));
+}
+
+#[test]
+fn long_elements_keep_their_order_among_the_parts_of_a_reply() {
+    let mut d = filled();
+    for index in ["0", "12000", "-1"] {
+        d.ask_words(0, &[b"LSET", b"l", index.as_bytes(), index.repeat(600_000).as_bytes()]);
+    }
+    let expected = transaction_reply(&mut d, "LRANGE l 0 -1");
+    assert!(d.ask(0, "LRANGE l 0 -1") == expected);
+    assert_eq!(d.count(0, "long_reads"), 1);
+}
+
+#[test]
+fn the_next_client_does_not_get_the_reply_of_one_that_has_left() {
+    let mut d = filled();
+    let leaving = [(); 3].map(|()| d.sent(0, "PING"));
+    let killer = d.sent(0, "PING");
+    d.world.pause(d.machines[0]);
+    leaving.iter().for_each(|client| say(client, "SMEMBERS s"));
+    d.world.run_for(Span::millis(10));
+    say(&killer, "CLIENT KILL TYPE normal");
+    d.world.run_for(Span::millis(10));
+    d.world.resume(d.machines[0]);
+    d.world.run_for(Span::secs(1));
+    assert!(leaving.iter().all(|client| replies(client) == ["PONG"]));
+    assert_eq!(d.count(0, "long_reads"), 3);
+    assert_eq!(d.ask(0, "SINTERCARD 2 s s"), format!(":{LEN}"));
+}
+
+#[test]
+fn a_client_that_caches_gets_its_reply_before_any_invalidation() {
+    let mut d = filled();
+    d.ask_all(0, &["HELLO 3", "CLIENT TRACKING ON", "SMEMBERS s"]);
+    assert_eq!(d.count(0, "long_reads"), 0);
+}
+
+#[test]
+fn a_reply_that_cannot_fit_is_refused_before_it_is_built() {
+    let mut d = Deployment::with(1, 1, |config| config.set_usable_memory(20 << 20));
+    let fill = "for i = 1, 1200 do redis.call('rpush', 'l', string.rep('x', 10000)) end";
+    d.ask_words(0, &[b"EVAL", fill.as_bytes(), b"0"]);
+    let error = "-OOM This command needs about 11 MB of memory, and the server has 6 MB left.";
+    assert!(d.ask(0, "LRANGE l 0 -1").starts_with(error));
+    assert!(transaction_reply(&mut d, "LRANGE l 0 -1").starts_with(error));
+    assert_eq!(d.ask(0, "LRANGE l 0 499").len(), 500 * 10_001 - 1);
+}
