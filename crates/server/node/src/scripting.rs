@@ -300,9 +300,10 @@ impl Scripting {
         self.slow = slow;
     }
 
-    /// Whether a script has exceeded `busy-reply-threshold`.
+    /// Whether a script has exceeded `busy-reply-threshold`. Once it is being undone, requests wait
+    /// again, so that the command after SCRIPT KILL runs before the next script.
     pub(crate) fn is_slow(&self) -> bool {
-        self.slow
+        self.slow && self.guard.stop_cause().is_none()
     }
 
     /// Whether the paused script belongs to this client. A closed connection's ID may have been
@@ -313,7 +314,8 @@ impl Scripting {
 
     /// Returns when the paused script exceeds the busy threshold, given in milliseconds (0: never).
     pub(crate) fn deadline(&self, timeout: u64) -> Option<Instant> {
-        let run = self.run.as_ref().filter(|_| !self.slow && timeout > 0)?;
+        let is_pending = !self.slow && timeout > 0 && self.guard.stop_cause().is_none();
+        let run = self.run.as_ref().filter(|_| is_pending)?;
         Some(run.began.mono + machine::Span::millis(timeout))
     }
 

@@ -23,7 +23,7 @@ impl Node {
             self.advance_snapshot(units, now, out);
         }
         if !self.scripting.holds_everything() {
-            self.serve_during_script(now, out);
+            self.serve_during_script(units, now, out);
         }
         self.replicate_replies();
         self.write_aof(now, out);
@@ -35,11 +35,12 @@ impl Node {
     }
 
     /// Completes the work of the clients that do not wait for the script.
-    fn serve_during_script(&mut self, now: Now, out: &mut Out) {
+    fn serve_during_script(&mut self, units: u32, now: Now, out: &mut Out) {
         self.keep_users_verified(now, out);
         if self.blocking.is_ready() {
             self.serve_waiters(now, out);
         }
+        self.advance_listing(units, now, out);
         if let Some(clustering) = &mut self.clustering {
             clustering.check_lease(self.turn_began, now.mono, out);
         }

@@ -274,8 +274,12 @@ fn record<'r>(
         recorder.add_part(reply);
     } else if !is_pending {
         recorder.finish(reply, has_written);
-    } else if has_written && !waiting.is_for(Awaited::Elements) {
-        // A blocked command runs again. Any other has had its effect, and replies later.
+    } else if has_written
+        && !waiting.is_for(Awaited::Elements)
+        && !waiting.is_for(Awaited::LongRead)
+    {
+        // Those two have only expired a key, and are logged when they reply. Any other command has
+        // had its effect, and replies later.
         recorder.finish(None, true);
     }
 }

@@ -34,6 +34,7 @@ impl Reach {
             Id::DeploymentReport => Reach::Nothing,
             Id::ClientId | Id::ClientInfo | Id::ClientGetname | Id::ClientSetname => Reach::Nothing,
             Id::ClientSetinfo | Id::ClientCapa | Id::ClientReply => Reach::Nothing,
+            Id::ClientList | Id::ClientKill | Id::SlowlogGet => Reach::Nothing,
             Id::ClientTracking | Id::ClientCaching => Reach::Nothing,
             Id::ClientNoEvict | Id::ClientNoTouch => Reach::Nothing,
             Id::ClusterSlots | Id::ClusterShards | Id::ClusterNodes => Reach::Nothing,

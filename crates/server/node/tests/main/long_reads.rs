@@ -98,7 +98,9 @@ fn the_next_client_does_not_get_the_reply_of_one_that_has_left() {
     let leaving = [(); 3].map(|()| d.sent(0, "PING"));
     let killer = d.sent(0, "PING");
     d.world.pause(d.machines[0]);
-    leaving.iter().for_each(|client| say(client, "SMEMBERS s"));
+    for client in &leaving {
+        say(client, "SMEMBERS s");
+    }
     d.world.run_for(Span::millis(10));
     say(&killer, "CLIENT KILL TYPE normal");
     d.world.run_for(Span::millis(10));

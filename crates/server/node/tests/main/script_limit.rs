@@ -172,7 +172,9 @@ fn messages_of_a_script_are_sent_at_its_end_or_never() {
     say(&subscribers[0], "SUBSCRIBE __keyspace@0__:a");
     let publishing = "redis.call('set', 'a', 1) local n = redis.call('publish', 'news', 'script')";
     send(&mut d, &[endless(publishing)]);
-    subscribers.iter().for_each(|subscriber| drop(replies(subscriber)));
+    for subscriber in &subscribers {
+        subscriber.borrow_mut().replies.clear();
+    }
     assert_eq!(answers(&mut d, &["PUBLISH news other"]), [":1"]);
     assert_eq!(subscribers.each_ref().map(replies), [["pmessage news news other"]; 2]);
     pass(&mut d, 1200);
@@ -235,6 +237,20 @@ fn a_script_or_function_that_has_written_can_be_killed() {
         let error = format!("-ERR Script killed by user with {kill}, and its writes were undone");
         assert_eq!((replies(&script), d.ask(0, "EXISTS a")), (vec![error], ":0".into()));
     }
+}
+
+#[test]
+fn an_operator_can_find_and_remove_a_client_that_repeats_its_script() {
+    let mut d = pair();
+    d.ask(0, "CONFIG SET busy-reply-threshold 100");
+    let script = endless("for i = 1, 10000 do redis.call('set', i, i) end");
+    send(&mut d, &[line("CLIENT SETNAME runaway"), script.clone(), script.clone(), script]);
+    pass(&mut d, 100);
+    assert!(answers(&mut d, &["CLIENT LIST"])[0].contains("name=runaway"));
+    let operator = send(&mut d, &[line("SCRIPT KILL"), line("ACL SETUSER default -eval")]);
+    pass(&mut d, 100);
+    assert_eq!(replies(&operator), ["OK", "OK"]);
+    assert_eq!(d.count(0, "stopped_scripts"), 1);
 }
 
 #[test]
