@@ -145,6 +145,9 @@ impl Engine {
         reply: &mut Reply<'_>,
     ) -> Outcome {
         self.shared.budget.begin();
+        if begins.is_none() {
+            self.shared.budget.expect_slow_steps();
+        }
         let Engine { runner, lua, shared, protocol: spoken, .. } = self;
         let mut ending = ResultWriter { name, protocol: spoken, reply };
         let outcome = shared.lend(host, || runner.run(lua, begins, &mut ending));

@@ -9,11 +9,14 @@ pub trait Host {
     /// produces an error reply.
     fn call(&mut self, args: &[&[u8]], reply: &mut Vec<u8>);
 
-    /// Whether the script should yield now, because its commands have taken long or the server is
-    /// stopping it. The engine asks after each command.
-    fn ends_slice(&mut self) -> bool {
-        false
+    /// Decides whether the script goes on. The engine asks after each command, and after every few
+    /// steps. It counts steps but has no clock, and one step can take long.
+    fn pace(&mut self) -> Pace {
+        Pace::Continue
     }
+
+    /// The script is about to get an error, because it has run too long where it cannot yield.
+    fn on_stuck(&mut self) {}
 
     /// Sets the protocol of later replies (`redis.setresp`).
     fn set_protocol(&mut self, protocol: Protocol);
@@ -26,6 +29,17 @@ pub trait Host {
 
     /// Writes to the log.
     fn log(&mut self, level: Level, text: &[u8]);
+}
+
+/// What a running script has to do next.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Pace {
+    /// It goes on until it has used the steps of its time slice.
+    Continue,
+    /// It yields as soon as it can.
+    Yield,
+    /// It ends with an error that it cannot catch.
+    Stop,
 }
 
 /// Where a script's writes are propagated.

@@ -16,6 +16,6 @@ mod translate;
 
 pub use engine::{Call, Engine, Script, digest};
 pub use functions::{Function, LibraryHeader, library_header};
-pub use host::{Host, Propagation};
+pub use host::{Host, Pace, Propagation};
 pub use raw::Outcome;
 pub use shebang::{Flags, Header, header};

@@ -3,7 +3,7 @@
 use super::exactly_once::{CLUSTER, SPARE, application, start};
 use super::{PROXY_OFFSET, connect, expect};
 use testkit::client::request;
-use testkit::wait_until;
+use testkit::{Server, wait_until};
 
 const ENDLESS: &str =
     "redis.call('incr', KEYS[1]) redis.log(redis.LOG_WARNING, 'it runs') while true do end";
@@ -25,7 +25,7 @@ fn other_clients_are_served_and_all_copies_stay_in_sync(directives: &str) {
             assert_eq!(other.show(&format!("INCR {key}")).unwrap(), ":1");
             assert_eq!(other.show(&format!("GET {key}")).unwrap(), "1");
         }
-        connect(primary.port).ok("SCRIPT KILL");
+        connect(if round == 1 { primary.port } else { proxy }).ok("SCRIPT KILL");
         assert!(runaway.rest_or_reply().ends_with("and its writes were undone"));
     }
     expect(proxy, "CONFIG SET script-time-limit 200", "OK");
@@ -49,4 +49,23 @@ fn in_a_replica_set() {
 #[test]
 fn in_a_cluster() {
     other_clients_are_served_and_all_copies_stay_in_sync(CLUSTER);
+}
+
+/// Counted in steps, one time slice of these scripts would take many minutes.
+#[test]
+fn a_script_whose_steps_are_slow_lets_other_clients_in() {
+    let server = Server::with(&["--script-time-limit", "600000"]);
+    let (mut runaway, mut other) = (server.client(), server.client());
+    let fill = "for i = 1, 300000 do redis.call('sadd', 'large', i) end";
+    runaway.call(&["EVAL", fill, "0"]);
+    for step in ["redis.sha1hex(text)", "redis.call('sintercard', 2, 'large', 'large')"] {
+        let script = format!(
+            "local text = string.rep('a', 2e7) redis.call('incr', 'held')
+             redis.log(redis.LOG_WARNING, [[{step}]]) while true do {step} end"
+        );
+        runaway.send(&request(&["EVAL", &script, "0"]));
+        server.dir.wait_for_log(step);
+        assert_eq!([other.line("SET other 1"), other.line("SCRIPT KILL")], ["+OK"; 2]);
+        assert!(runaway.rest_or_reply().ends_with("and its writes were undone"));
+    }
 }

@@ -56,6 +56,13 @@ fn may_write_by_script(spec: &Command) -> bool {
     matches!(spec.id, CommandId::Eval | CommandId::Evalsha | CommandId::Fcall)
 }
 
+/// Whether the request that has just run continues in a later event-loop iteration. That is not the
+/// case for a command that such a script calls.
+fn ends_later(session: &Session) -> bool {
+    session.waiting.is_for(Awaited::Script) && !session.modes.script
+        || session.waiting.is_for(Awaited::LongRead)
+}
+
 /// Answers CLIENT MAINT_NOTIFICATIONS for a replica set's proxy, which sends the notifications.
 #[cold]
 fn accepts_notifications(
@@ -186,8 +193,8 @@ impl Node {
         if self.data.block.is_some() && self.block(spec, session, call, start, cx) {
             return;
         }
-        if session.waiting.is_for(Awaited::Script) || session.waiting.is_for(Awaited::LongRead) {
-            // It is measured when it ends.
+        if session.waiting.is_on() && ends_later(session) {
+            // It is measured then.
             return;
         }
         self.serve_ready(session, cx);

@@ -6,7 +6,7 @@ use crate::memory::Memory;
 use crate::node::Node;
 use crate::scripting::{DeferredMessage, ScriptRun, StopCause};
 use crate::slot_jobs::JobEnd;
-use machine::{Level, Now, Out, Span};
+use machine::{Instant, Level, Now, Out, Span};
 use script::{Engine, Outcome};
 use session::{Awaited, Session, Topic, gate};
 use wire::command::{Command, CommandId};
@@ -54,15 +54,16 @@ impl Node {
         self.scripting.guard_mut().resume();
         self.data.keyspace.record_undo(true);
         self.stream.resume_transaction();
-        let limit = self.config.clients.script_limit;
-        if limit > 0 && now.mono.since(run.began.mono) >= Span::millis(limit) {
-            self.scripting.guard_mut().stop(StopCause::Time(limit));
-        }
-        self.check_script_memory(out);
+        self.check_script_limits(run, now.mono, out);
     }
 
-    /// Stops the script if the server could not commit it without running out of memory.
-    pub(super) fn check_script_memory(&mut self, out: &Out) {
+    /// Stops the script if its time is over, or if the server could not commit it without running
+    /// out of memory.
+    pub(super) fn check_script_limits(&mut self, run: &ScriptRun, now: Instant, out: &Out) {
+        let limit = self.config.clients.script_limit;
+        if limit > 0 && now.since(run.began.mono) >= Span::millis(limit) {
+            self.scripting.guard_mut().stop(StopCause::Time(limit));
+        }
         if let Some(ceiling) = self.config.memory_ceiling() {
             // A commit copies the effects to the backlog and to the AOF buffer.
             let copies = 2 * self.stream.transaction_len() as u64;

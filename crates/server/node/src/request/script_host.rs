@@ -4,9 +4,9 @@ use super::admit::{self, GateError};
 use super::{Call, RequestContext};
 use crate::clustering::{RouteError, common_slot};
 use crate::node::Node;
-use crate::scripting::ScriptRun;
-use machine::{Level, Now, Out, UnixMicros};
-use script::{Host, Propagation};
+use crate::scripting::{ScriptRun, StopCause};
+use machine::{Level, Now, Out, Span, UnixMicros};
+use script::{Host, Pace, Propagation};
 use session::acl::Context;
 use session::{Session, gate};
 use store::access::AccessClock;
@@ -16,8 +16,8 @@ use wire::reply::{Protocol, Reply};
 
 const NOT_LOCAL: &str = "ERR Script attempted to access a non local key in a cluster node";
 
-/// A guarded script yields after commands that have taken this many milliseconds together.
-const SLICE_MILLIS: u64 = 4;
+/// A guarded script yields after this time, however few steps it has taken.
+const MAX_SLICE: Span = Span::millis(4);
 
 /// The script engine's interface to the node, for one run of a client's script.
 pub(super) struct ScriptHost<'c> {
@@ -29,8 +29,8 @@ pub(super) struct ScriptHost<'c> {
     /// The wall clock at the start of this time slice.
     wall: UnixMicros,
     stamp: AccessClock,
-    /// The ticks that the commands of this time slice have taken.
-    command_ticks: u64,
+    /// The stopwatch at the start of this time slice.
+    began: u64,
 }
 
 impl<'c> ScriptHost<'c> {
@@ -42,7 +42,8 @@ impl<'c> ScriptHost<'c> {
     ) -> Self {
         // Key expiry sees a frozen clock during a script, but leases still expire.
         let (wall, now) = (now.wall, Now { wall: run.began.wall, ..now });
-        ScriptHost { node, session, run, out, now, wall, stamp, command_ticks: 0 }
+        let began = out.ticks();
+        ScriptHost { node, session, run, out, now, wall, stamp, began }
     }
 
     /// Checks whether a command may run, in Redis's order.
@@ -158,23 +159,27 @@ impl Host for ScriptHost<'_> {
         } else {
             self.node.run_from_script(spec, self.session, &call, &mut cx);
         }
-        let spent = cx.ticks.saturating_sub(ticks);
-        self.node.statistics.nested_ticks += spent;
-        self.command_ticks += spent;
+        self.node.statistics.nested_ticks += cx.ticks.saturating_sub(ticks);
     }
 
-    fn ends_slice(&mut self) -> bool {
+    fn pace(&mut self) -> Pace {
         if !self.node.scripting.guard().is_on() {
-            return false;
+            return Pace::Continue;
         }
-        self.node.check_script_memory(self.out);
-        let is_over =
-            self.command_ticks > SLICE_MILLIS * self.node.statistics.thresholds.millisecond;
-        if is_over {
-            // The script may be unable to yield, and then gets a limited number of further slices.
-            self.command_ticks = 0;
+        let ticks = self.out.ticks().saturating_sub(self.began);
+        let slice = Span::micros(self.node.statistics.micros(ticks) as u64);
+        self.node.check_script_limits(self.run, self.now.mono + slice, self.out);
+        match self.node.scripting.guard().stop_cause() {
+            Some(_) => Pace::Stop,
+            None if slice >= MAX_SLICE => Pace::Yield,
+            None => Pace::Continue,
         }
-        is_over || self.node.scripting.guard().stop_cause().is_some()
+    }
+
+    fn on_stuck(&mut self) {
+        if self.node.scripting.guard().is_on() {
+            self.node.scripting.guard_mut().stop(StopCause::Stuck);
+        }
     }
 
     fn set_protocol(&mut self, protocol: Protocol) {

@@ -18,6 +18,8 @@ pub(crate) enum StopCause {
     Time(u64),
     /// It was about to exhaust the memory of the server's cgroup or host.
     Memory,
+    /// It has run too long where it cannot yield.
+    Stuck,
     /// A client has sent this command.
     Kill(&'static str),
 }
@@ -34,6 +36,10 @@ impl fmt::Display for StopCause {
             StopCause::Memory => f.write_str(
                 "OOM Script stopped before it exhausted the server's memory, and its writes were \
                  undone. Split its work into several calls",
+            ),
+            StopCause::Stuck => f.write_str(
+                "ERR Script stopped in a callback or a pattern match that ran too long, and its \
+                 writes were undone. Use a plain loop or a simpler pattern",
             ),
             StopCause::Kill(command) => {
                 write!(f, "ERR Script killed by user with {command}, and its writes were undone")

@@ -294,6 +294,19 @@ fn a_script_is_stopped_before_it_exhausts_the_memory() {
 }
 
 #[test]
+fn a_script_that_cannot_yield_is_stopped_and_undone() {
+    let stuck = "redis.call('set', 'a', 1)
+        pcall(table.sort, {3, 2, 1}, function() while true do end end) return 'caught'";
+    for (limit, cause) in [("5", "after 5 ms"), ("30000", "in a callback")] {
+        let mut d = Deployment::new(1, 1);
+        d.ask(0, &format!("CONFIG SET script-time-limit {limit}"));
+        let error = d.ask_words(0, &[b"EVAL", stuck.as_bytes(), b"0"]);
+        assert!(error.starts_with(&format!("-ERR Script stopped {cause}")), "{error}");
+        assert_eq!(d.ask(0, "EXISTS a"), ":0");
+    }
+}
+
+#[test]
 fn a_script_on_a_replica_is_stopped_too() {
     let mut d = pair();
     let script = d.send(1, endless("redis.call('get', 'a')"));

@@ -22,6 +22,14 @@ fn a_slow_script_is_atomic() {
 }
 
 #[test]
+fn the_commands_of_a_slow_script_are_counted_after_it_has_yielded_too() {
+    let mut d = Deployment::new(1, 1);
+    d.send(0, eval(SLOW));
+    d.world.run_for(Span::secs(1));
+    assert!(d.info(0, "cmdstat_incr").starts_with("calls=2,"));
+}
+
+#[test]
 fn a_transaction_continues_after_a_slow_script() {
     let mut d = Deployment::chain(62, 2);
     let desk = d.send(0, line("MULTI"));

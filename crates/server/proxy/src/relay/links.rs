@@ -204,7 +204,8 @@ impl Links {
         let needs_own = pending.words.is_some()
             || pending.held_back > 0
             || pending.blocks
-            || (pending.is_large() || pending.is_suspect()) && self.has_files();
+            || (pending.is_large() || pending.is_suspect() || pending.overtakes)
+                && self.has_files();
         let id = if needs_own {
             self.lend(server, login, out)
         } else {
@@ -254,6 +255,7 @@ impl Links {
                     || request.is_suspect()
                     || request.held_back > 0
                     || request.blocks
+                    || request.overtakes
             });
         link.pop_request();
         if is_lent && self.shared(server, login) != Some(id) {

@@ -99,6 +99,8 @@ pub(crate) struct PendingRequest {
     pub(crate) dedicated: bool,
     /// It may block, so a missing reply does not indicate a server failure.
     pub(crate) blocks: bool,
+    /// It stops a script, so it must not wait behind that script on the shared connection.
+    pub(crate) overtakes: bool,
     /// It is a read that a replica may answer, unless it is retried.
     pub(crate) prefers_replica: bool,
     /// It is a read whose reply is logged, because it must not be repeated after a later write.
@@ -151,6 +153,7 @@ impl PendingRequest {
             writes: sending.writes,
             dedicated: false,
             blocks: false,
+            overtakes: false,
             prefers_replica: false,
             may_precede_write: false,
             tries: 0,

@@ -56,9 +56,7 @@ unsafe fn run(state: *mut ffi::lua_State) -> bool {
             push_error(state, "redis.call/pcall can only be called inside a script invocation");
             return true;
         }
-        if shared.with_host(|host| host.ends_slice()) == Some(true) {
-            shared.budget.exhaust();
-        }
+        shared.budget.ask_host_soon();
         ffi::lua_settop(state, 0);
         from_reply::push(state, &reply);
         let failed = reply.first() == Some(&b'-');

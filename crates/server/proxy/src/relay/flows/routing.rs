@@ -241,9 +241,36 @@ impl Relay {
             Some(_) if matches!(spec.id, CommandId::SlowlogGet | CommandId::CommandlogGet) => {
                 self.fan_out(rules::newest(args), &shards, &outgoing, cx);
             }
+            Some(policy) if matches!(spec.id, CommandId::ScriptKill | CommandId::FunctionKill) => {
+                return self.kill_scripts(policy, &shards, &outgoing, cx);
+            }
             Some(policy) => self.fan_out(policy, &shards, &outgoing, cx),
             None => self.forward(cx.expect(), &outgoing, cx),
         }
+        true
+    }
+
+    /// Sends SCRIPT KILL or FUNCTION KILL to all shards, on connections of its own. No other
+    /// request of the client is in flight meanwhile, so that its requests keep their order.
+    fn kill_scripts(
+        &mut self,
+        policy: MergePolicy,
+        shards: &[u16],
+        outgoing: &OutgoingRequest<'_>,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        if !cx.client.is_answered() {
+            return false;
+        }
+        let number = cx.client.replies.expect_parts(ReplyMerger::new(policy, shards.len()));
+        let (front, login, now) = (cx.client.front, cx.client.login, cx.now.mono);
+        for (&shard, part) in shards.iter().zip(0..) {
+            let recipient = Recipient::Client(RequestId { client: cx.client.id, number, part });
+            let pending = PendingRequest::new(recipient, outgoing, now);
+            let pending = PendingRequest { shard, overtakes: true, ..pending };
+            self.send(front, login, pending, outgoing.request, now, cx.out);
+        }
+        cx.client.waits = true;
         true
     }
 
