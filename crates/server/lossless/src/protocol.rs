@@ -121,6 +121,8 @@ pub struct Protocol {
     loaded_at: Option<Instant>,
     /// Such a copy has reached the witnesses, and no other in-sync copy can confirm or replace it.
     is_uncompared: bool,
+    /// The copy ID that this server has given up because another copy had more, and its position.
+    former_copy: Option<(CopyId, Position)>,
     health: Health,
     replacement: Replacement,
 }
@@ -170,6 +172,7 @@ impl Protocol {
             confirmation: Confirmation::Confirmed,
             loaded_at: None,
             is_uncompared: false,
+            former_copy: None,
             health: Health::default(),
             replacement: Replacement::default(),
         }
@@ -560,6 +563,9 @@ impl Protocol {
                 self.interrupted =
                     election.storing().filter(|_| is_automatic).map(|record| record.term);
                 self.step_down();
+                if let (Failure::Behind(_), Some(record)) = (&failure, &self.record) {
+                    self.former_copy = Some((facts.copy, facts.position(record.shard)));
+                }
                 // Random, so that two candidates do not outbid each other forever.
                 let pause = if failure == Failure::Superseded { ELECTION_TIME } else { RANK_DELAY };
                 self.quiet_until = now + pause + Span(self.rng.below(pause.0));

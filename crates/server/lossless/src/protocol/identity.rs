@@ -65,8 +65,15 @@ impl Protocol {
         let can_stand = facts.acknowledged.is_some() && !facts.disk.is_blocking();
         let is_preparing = self.confirmation == Confirmation::Missing
             && now.since(*self.loaded_at.get_or_insert(now)) < PREPARATION_TIME;
+        // The copy that has more needs this one for its own comparison, so the former ID stays
+        // present for as long as the data is unchanged.
+        let former_copy = self
+            .former_copy
+            .filter(|&(copy, at)| copy != facts.copy && at == position && record.lists(copy));
         let state = if self.tenure().is_some() {
             CopyState::Leading
+        } else if former_copy.is_some() {
+            CopyState::Unelectable
         } else if facts.is_electable && can_stand {
             CopyState::Electable
         } else if facts.is_electable && is_preparing {
@@ -77,7 +84,7 @@ impl Protocol {
         self.presence = Some(Presence {
             name: identity.name(),
             process: self.process,
-            copy: facts.copy,
+            copy: former_copy.map_or(facts.copy, |(copy, _)| copy),
             state,
             position: Position { offset: facts.last_write.min(position.offset), ..position },
             compares: self.is_unconfirmed() || self.needs_sibling(facts),

@@ -206,6 +206,20 @@ fn one_comparison_suffices_although_a_third_member_has_unacknowledged_writes() {
 }
 
 #[test]
+fn a_copy_that_was_found_to_be_behind_still_confirms_the_one_that_has_more() {
+    let three = "a 1.1 3 on 1@h:1@n1,2@h:2@n2,3@h:3@n3 1@w:1,2@w:2,3@w:3 -";
+    let mut shard = Shard::without(None).with_record(three);
+    let (primary, replica) = (shard.start(0, 10), shard.start(1, 99));
+    shard.run(2000);
+    assert!(shard.has_event(primary, &Event::NotElected(Motive::Vacancy, behind())));
+    shard.servers[primary].copy = CopyId(7);
+    shard.run(2000);
+    shard.servers[replica].protocol.stand(Motive::Lapse, shard.now);
+    shard.run(2000);
+    assert!(shard.has_event(replica, &Event::Elected(Motive::Lapse)));
+}
+
+#[test]
 fn the_files_of_a_shutdown_before_the_last_term_are_not_elected_even_as_the_only_copy() {
     // The first record of a term may be from an election that the shutdown has interrupted.
     for (version, is_elected) in [(1, true), (2, false)] {
