@@ -240,6 +240,23 @@ impl Node {
         self.member.get_mut().lossless.configure(&self.config);
     }
 
+    /// Takes the witnesses of another member's shard, if this server has none. A restart loses the
+    /// list that the manager has sent, and a paused manager does not send it again.
+    pub(super) fn borrow_witnesses(&mut self, now: Now) {
+        if !self.config.lossless.addresses().is_empty() {
+            return;
+        }
+        let (own, manager) = (self.own_report(now), &self.member.get().manager);
+        let polled = manager.reports().map(|(_, report)| report);
+        let witnesses = (manager.announced(now.mono).into_iter().chain(polled))
+            .filter(|peer| own.shares_deployment(peer))
+            .map(|peer| &peer.lossless.current_witnesses)
+            .find(|witnesses| witnesses.len() >= 3);
+        if let Some(witnesses) = witnesses {
+            self.use_witnesses(witnesses.iter().map(|witness| witness.address.clone()).collect());
+        }
+    }
+
     fn is_relied_on(&self, now: Now) -> bool {
         self.member.get().reliance.is_some_and(|(reliance, received)| {
             reliance.binds(&self.own_report(now), now.mono.since(received))

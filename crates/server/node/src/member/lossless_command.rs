@@ -167,6 +167,7 @@ impl Node {
         if self.member.is_enrolled() {
             return false;
         }
+        self.borrow_witnesses(cx.now);
         let mut requests = Requests::default();
         requests.push(command::get(CommandId::ClusterSetslot), args, &[]);
         let answer = Answer::Run(DelayedRequest { conn: session.conn, requests, waited: None });
