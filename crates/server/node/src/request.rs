@@ -11,6 +11,7 @@ mod cost;
 mod decode;
 mod execute;
 mod long_read;
+mod muting;
 mod parsed;
 mod postponed;
 mod prefetch;

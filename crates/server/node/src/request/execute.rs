@@ -1,11 +1,12 @@
 //! Executes one command: admission, the handler, propagation and statistics.
 
 use super::admit::{self, AOF_WRITE_ERROR, CommandRejection, GateError};
+use super::muting::arm_reply_skip;
 use crate::clustering::{LATE_KEY, RouteContext};
 use crate::data::is_live;
 use crate::node::Node;
 use authority::access::{Operation, Verdict};
-use machine::{Level, Now, Out};
+use machine::{Now, Out};
 use session::acl::Violation;
 use session::gate::is_subscription;
 use session::{Awaited, Handled, Replies, ServerContext, Session, admission, gate};
@@ -506,26 +507,6 @@ impl Node {
         keys.collect()
     }
 
-    /// Discards the reply if CLIENT REPLY suppresses it.
-    pub(super) fn mute(
-        &mut self,
-        session: &mut Session,
-        start: usize,
-        cx: &mut RequestContext<'_>,
-    ) {
-        match session.modes.replies {
-            Replies::All | Replies::SkipNext => {}
-            Replies::None => self.discard_reply(start, cx),
-            // The reply to skip is still pending.
-            Replies::Skip if session.waiting.is_on() && cx.buffer.len() == start => {}
-            Replies::Skip => {
-                self.discard_reply(start, cx);
-                session.modes.replies = Replies::All;
-                session.set_gates();
-            }
-        }
-    }
-
     /// Makes the reply at `start` wait until the data it shows is on disk. If the AOF cannot be
     /// written, replies with an error instead of waiting indefinitely.
     #[cold]
@@ -550,47 +531,6 @@ impl Node {
             }
             None => session.written.batch = session.written.batch.max(batch),
         }
-    }
-
-    pub(crate) fn discard_reply(&mut self, start: usize, cx: &mut RequestContext<'_>) {
-        cx.buffer.truncate(start);
-        self.data.splices.retain(|splice| splice.at <= start);
-    }
-
-    /// Disconnects a replica whose command produced a reply, which would corrupt its replication
-    /// stream.
-    fn silence_replica(
-        &mut self,
-        session: &mut Session,
-        spec: Option<&Command>,
-        start: usize,
-        cx: &mut RequestContext<'_>,
-    ) {
-        let Some(reply) = cx.buffer.get(start..).filter(|reply| !reply.is_empty()) else {
-            return;
-        };
-        let name = spec.map_or(String::from("NULL"), |spec| spec.full_name().to_string());
-        if reply[0] == b'-' {
-            self.statistics.unexpected += 1;
-            let reply = String::from_utf8_lossy(reply).trim_end().to_string();
-            cx.out.log(
-                Level::Warning,
-                format_args!(
-                    "== CRITICAL == This master is sending an error to its replica: '{reply}' \
-                     after processing the command '{name}'"
-                ),
-            );
-        }
-        let client_info = format!("id={} addr={}", session.id, session.remote());
-        cx.out.log(
-            Level::Warning,
-            format_args!(
-                "Replica generated a reply to command '{name}', disconnecting it: {client_info}"
-            ),
-        );
-        self.discard_reply(start, cx);
-        session.closing = true;
-        cx.out.close(session.conn);
     }
 
     /// Runs a data command.
@@ -775,13 +715,6 @@ fn import_rule(spec: &Command, session: &Session) -> Expired {
         // Replicas would apply the write to the old value, unless they get a DEL first.
         (false, true) => Expired::Delete,
         (false, false) => Expired::Hide,
-    }
-}
-
-/// After CLIENT REPLY SKIP, marks the current reply as the one to skip.
-fn arm_reply_skip(session: &mut Session) {
-    if session.modes.replies == Replies::SkipNext {
-        session.modes.replies = Replies::Skip;
     }
 }
 
