@@ -47,6 +47,9 @@ use store::command::Expired;
 use store::keyspace::Keyspace;
 use store::random::Random;
 
+/// The interval of the periodic tasks.
+pub(crate) const CRON_PERIOD: Span = Span::millis(100);
+
 /// The parameters of a new node.
 pub struct Setup {
     /// The configuration.
@@ -385,6 +388,10 @@ impl Node {
         self.advance_role_check(now, out);
         self.advance_acl_file(now, out);
         self.run_postponed(now, out);
+        if self.scripting.paused().is_some() {
+            // A postponed script has begun, and no snapshot may have its first writes.
+            return self.busy_turn_end(units, now, out);
+        }
         self.advance_load(now, out);
         if self.rescue.is_pending() {
             self.advance_rescue(now, out);
@@ -545,8 +552,8 @@ impl Node {
     }
 
     /// Runs the periodic tasks, every 100 ms.
-    fn cron(&mut self, now: Now, out: &mut Out) {
-        self.next_cron = now.mono + Span::millis(100);
+    pub(crate) fn cron(&mut self, now: Now, out: &mut Out) {
+        self.next_cron = now.mono + CRON_PERIOD;
         self.check_save_points(now, out);
         self.check_aof_size(now, out);
         self.expire(EXPIRE_UNITS, now, out);

@@ -4,15 +4,15 @@
 //! The script's effects are buffered until it ends, so replication PINGs precede them and never
 //! interleave. A running snapshot predates the script.
 
-use crate::node::Node;
-use machine::{Now, Out, Span};
+use crate::node::{CRON_PERIOD, Node};
+use machine::{Now, Out};
 
 impl Node {
     /// Ends an event-loop iteration in which a script has yielded again.
     pub(crate) fn busy_turn_end(&mut self, units: u32, now: Now, out: &mut Out) {
         if self.next_cron <= now.mono {
             // Shows replicas and the control plane that this node is busy, not stuck.
-            self.next_cron = now.mono + Span::millis(100);
+            self.next_cron = now.mono + CRON_PERIOD;
             self.replica_links.check(&self.config, &self.sessions, now.mono, out);
             self.count_good_replicas(now);
             self.heartbeat(now);
@@ -24,6 +24,9 @@ impl Node {
         }
         if !self.scripting.holds_everything() {
             self.serve_during_script(units, now, out);
+        }
+        if let Some(clustering) = &mut self.clustering {
+            clustering.check_lease(self.turn_began, now.mono, out);
         }
         self.replicate_replies();
         self.write_aof(now, out);
@@ -41,9 +44,6 @@ impl Node {
             self.serve_waiters(now, out);
         }
         self.advance_listing(units, now, out);
-        if let Some(clustering) = &mut self.clustering {
-            clustering.check_lease(self.turn_began, now.mono, out);
-        }
         self.send_push_messages(out);
         self.advance_message_history(now.mono, out);
     }

@@ -8,7 +8,7 @@
 use super::script_host::ScriptHost;
 use super::{Call, RequestContext, admit};
 use crate::blocked::hold;
-use crate::node::Node;
+use crate::node::{CRON_PERIOD, Node};
 use crate::scripting::{
     Callee, PendingTransaction, ScriptRules, ScriptRun, ScriptSessionState, ScriptSha, StopCause,
 };
@@ -279,7 +279,7 @@ impl Node {
         if self.scripting.paused().is_some() {
             return true;
         }
-        self.after_script(now, out);
+        self.after_script(run.began, now, out);
         false
     }
 
@@ -334,7 +334,7 @@ impl Node {
     }
 
     /// Runs the work that waited for a yielded script to end.
-    fn after_script(&mut self, now: Now, out: &mut Out) {
+    fn after_script(&mut self, began: Now, now: Now, out: &mut Out) {
         self.blocking.release_held_keys();
         if self.blocking.is_ready() {
             self.serve_waiters(now, out);
@@ -347,6 +347,11 @@ impl Node {
         }
         if let Some(signal) = self.shutdown.take_signal() {
             self.shut_down_on_signal(signal, now, out);
+        }
+        // Another script may be waiting, and must not delay this work for ever.
+        self.start_sync(now, out);
+        if now.mono.since(began.mono) >= CRON_PERIOD && !self.switches.no_cron {
+            self.cron(now, out);
         }
     }
 

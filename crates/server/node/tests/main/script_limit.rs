@@ -1,6 +1,6 @@
 //! Scripts under `script-time-limit`: the clients that go on meanwhile, and what an undo leaves.
 
-use crate::deployment::{Client, Deployment, line, replies, request, say};
+use crate::deployment::{Client, Deployment, ip, line, replies, request, say};
 use machine::Span;
 
 const STOPPED: &str = "-ERR Script stopped after 1000 ms, and its writes were undone. Split its \
@@ -263,6 +263,22 @@ fn a_script_is_undone_after_its_client_has_left_and_during_a_rewrite() {
     d.wait(0, "aof_rewrite_in_progress", "0");
     assert_eq!([d.info(0, "aof_last_bgrewrite_status"), d.ask(0, "MGET a b")], ["ok", "1 2"]);
     assert_all_copies_agree(&mut d);
+}
+
+#[test]
+fn a_full_sync_begins_between_two_scripts_and_has_no_write_of_either() {
+    let mut d = Deployment::with(1, 2, |config| config.clients.script_limit = 1000);
+    d.ask(0, "SET a 1");
+    let script = endless("redis.call('incr', 'a')");
+    send(&mut d, &[script.clone(), script.clone()]);
+    d.send(1, line(&format!("REPLICAOF {} 6379", ip(0))));
+    pass(&mut d, 400);
+    send(&mut d, &[script.clone(), script]);
+    pass(&mut d, 2500);
+    assert_eq!(d.logged(0, "Starting snapshot for SYNC"), 1);
+    pass(&mut d, 2000);
+    d.assert_equal(1, 0);
+    assert_eq!((d.ask(1, "GET a"), d.count(0, "stopped_scripts")), ("1".into(), 4));
 }
 
 #[test]
