@@ -6,7 +6,7 @@ const INTRODUCTION: &str = include_str!("reference_introduction.txt");
 /// One line per supported directive: `name | unit or syntax | description`.
 const DESCRIPTIONS: &str = include_str!("descriptions.txt");
 /// The directives that neither Redis nor Valkey has.
-const HOLDFAST_ONLY: [&str; 24] = [
+const HOLDFAST_ONLY: [&str; 25] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "deployment-host",
@@ -30,6 +30,7 @@ const HOLDFAST_ONLY: [&str; 24] = [
     "proxy-read-port",
     "rdb-format",
     "replica-accept-empty-primary",
+    "script-time-limit",
     "standby",
 ];
 
