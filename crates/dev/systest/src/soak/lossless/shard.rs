@@ -3,6 +3,7 @@
 use crate::lan::{Host, Lan};
 use anyhow::{Result, ensure};
 use std::fs;
+use std::thread::sleep;
 use std::time::Duration;
 use testkit::connection::{Address, check_field};
 use testkit::sentinel::{self, NAME};
@@ -19,8 +20,10 @@ const TEST_HOST: Host = Host::D;
 pub(super) const PASSWORD: &str = "secret";
 /// The prefix of all keys. It hashes to slot 3300, which the tested shard of a cluster owns.
 pub(super) const HASH_TAG: &str = "{b}";
-/// `cluster-node-timeout` and `down-after-milliseconds`, for [`Timing::Short`].
+/// The lease, `cluster-node-timeout` and `down-after-milliseconds`, for [`Timing::Short`].
 const TIMEOUT_MS: u32 = 1000;
+/// The upper limit of `lossless-lease`.
+const LONGEST_LEASE: Duration = Duration::from_secs(3);
 /// On every Sentinel and cluster node. It is below the ports that are reserved for them.
 const PROXY_PORT: u16 = 1000;
 /// Longer than any command of the tests takes.
@@ -125,10 +128,9 @@ impl TestedShard<'_> {
             "requirepass {PASSWORD}\nmasterauth {PASSWORD}\nsave \"\"\nrepl-diskless-sync-delay 0\n"
         );
         config += "shutdown-on-sigterm failover\nenable-debug-command yes\n";
-        config += &match self.layout.timing {
-            Timing::Short => format!("cluster-node-timeout {TIMEOUT_MS}\n"),
-            Timing::Default { lease_ms } => format!("lossless-lease {lease_ms}\n"),
-        };
+        if matches!(self.layout.timing, Timing::Short) {
+            config += &format!("cluster-node-timeout {TIMEOUT_MS}\n");
+        }
         if self.layout.topology == Topology::Cluster {
             config += &format!("cluster-enabled yes\ncluster-proxy-port {PROXY_PORT}\n");
         }
@@ -165,6 +167,7 @@ impl TestedShard<'_> {
         }
         if self.layout.lossless {
             self.enable_lossless()?;
+            self.set_lease()?;
         }
         self.settle().map(drop)
     }
@@ -211,6 +214,22 @@ impl TestedShard<'_> {
             self.witnesses.push(self.spawn(Host::C, self.server_options())?);
         }
         lossless::enable(NAME, 1, &Vec::from_iter(&self.servers), &Vec::from_iter(&self.witnesses))
+    }
+
+    /// Replaces the longest lease, with which [`lossless::enable`] forms a deployment.
+    fn set_lease(&self) -> Result<()> {
+        let lease_ms = match self.layout.timing {
+            Timing::Short => TIMEOUT_MS,
+            Timing::Default { lease_ms } => lease_ms,
+        };
+        let nodes = if self.layout.topology.has_sentinels() { &[][..] } else { &self.others };
+        for server in self.servers.iter().chain(nodes).chain(&self.witnesses) {
+            server.query(&format!("CONFIG SET lossless-lease {lease_ms}"))?;
+            server.query("CONFIG REWRITE")?;
+        }
+        // A shorter renewal does not end the lease that the witnesses have already granted.
+        sleep(LONGEST_LEASE);
+        Ok(())
     }
 
     /// A proxy port that is not on the host of this server.
