@@ -3,7 +3,6 @@
 use crate::lan::{Host, Lan};
 use anyhow::{Result, ensure};
 use std::fs;
-use std::thread::sleep;
 use std::time::Duration;
 use testkit::connection::{Address, check_field};
 use testkit::sentinel::{self, NAME};
@@ -22,8 +21,6 @@ pub(super) const PASSWORD: &str = "secret";
 pub(super) const HASH_TAG: &str = "{b}";
 /// The lease, `cluster-node-timeout` and `down-after-milliseconds`, for [`Timing::Short`].
 const TIMEOUT_MS: u32 = 1000;
-/// The upper limit of `lossless-lease`.
-const LONGEST_LEASE: Duration = Duration::from_secs(3);
 /// On every Sentinel and cluster node. It is below the ports that are reserved for them.
 const PROXY_PORT: u16 = 1000;
 /// Longer than any command of the tests takes.
@@ -228,8 +225,14 @@ impl TestedShard<'_> {
             server.query("CONFIG REWRITE")?;
         }
         // A shorter renewal does not end the lease that the witnesses have already granted.
-        sleep(LONGEST_LEASE);
-        Ok(())
+        let witness = &self.servers[0];
+        let shard = witness.connect()?.info("lossless_shard")?;
+        eventually("the longer lease has ended", || {
+            let reply = witness.connect()?.show(&format!("REPLCONF WITNESS {shard} get"))?;
+            let micros_left: u32 = reply.split(' ').nth(3).unwrap_or_default().parse()?;
+            ensure!(micros_left <= lease_ms * 1000, "the witness replies {reply}");
+            Ok(())
+        })
     }
 
     /// A proxy port that is not on the host of this server.
