@@ -42,7 +42,8 @@ impl core::fmt::Display for Heartbeat {
 }
 
 /// Published like [`SHUTDOWN_NOTICE`] by a primary that shuts down with FAILOVER, followed by the
-/// start of the ID of the Sentinel that is to replace it.
+/// start of the ID of the Sentinel that is to replace it. A deployment's primary publishes it
+/// without an ID before it hands its role over.
 pub const FAILOVER_NOTICE: &str = "failover ";
 
 /// The client name of the Sentinel with this ID, on its Pub/Sub connection or on the other one.

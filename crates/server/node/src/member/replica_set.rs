@@ -12,6 +12,7 @@ use machine::{ConnId, Instant, Level, Now, Out, Peer};
 use replication::Target;
 use session::tls::CertificateUser;
 use session::{Awaited, Session, Topic};
+use wire::sentinel::FAILOVER_NOTICE;
 
 /// The channel on which Sentinel clients learn of a new primary.
 const SWITCH_CHANNEL: &[u8] = b"+switch-master";
@@ -326,6 +327,9 @@ impl Node {
     fn announce_handover(&mut self, to: Address, now: Now, out: &mut Out) {
         self.member.get_mut().proxy_route.begin_handover(to, now.mono);
         self.member.get().proxy_route.hold(out);
+        // Without a Sentinel's ID, so that the Sentinels hold their proxy ports and start nothing.
+        self.notify_sentinels(FAILOVER_NOTICE);
+        self.send_push_messages(out);
         self.member.get_mut().manager.set_leaving(true, now.mono);
     }
 
