@@ -44,7 +44,7 @@ impl WorkBudget {
     /// Returns the units to grant. In a `busy` iteration, `spent` is the time used by other work.
     #[inline]
     pub(crate) fn grant(&mut self, busy: bool, spent: Span) -> u32 {
-        self.granted = match self.wanted.take() {
+        self.granted = match self.wanted {
             None => 0,
             Some(_) if !busy => self.units,
             Some(percent) => {
@@ -54,6 +54,10 @@ impl WorkBudget {
                 self.affordable()
             }
         };
+        // A state machine that gets no units does no work, and so does not ask again.
+        if self.granted > 0 {
+            self.wanted = None;
+        }
         self.busy = busy;
         self.granted
     }
@@ -126,6 +130,16 @@ mod tests {
     #[test]
     fn a_unit_longer_than_a_portion_still_gets_its_turn() {
         assert!(share(25, 150_000, 30_000).0 > 0);
+    }
+
+    #[test]
+    fn a_request_stays_until_it_is_granted() {
+        let mut background = WorkBudget::new();
+        background.ask(Some(25));
+        assert_eq!(background.grant(true, Span(1000)), 0);
+        assert!(background.is_wanted());
+        assert_eq!(background.grant(false, Span(0)), 1);
+        assert!(!background.is_wanted());
     }
 
     #[test]
