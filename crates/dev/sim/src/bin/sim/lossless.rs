@@ -119,6 +119,9 @@ impl Lossless {
         let now = world.time();
         self.servers.observe(now);
         self.liveness.check(&self.servers, now)?;
+        if self.is_on() {
+            self.servers.check_primaries_stay_members()?;
+        }
         let discarded = self.operator.act(world, &self.servers)?;
         self.history.borrow_mut().suspend(discarded, now);
         self.unsteady = self.operator.check_steady(&self.servers, self.disturbed_at).err();
@@ -186,6 +189,7 @@ impl Lossless {
             r#"CONFIG SET deployment-name "" deployment-peers "" deployment-paused no"#;
         self.history.borrow_mut().suspend(Tags::MAX, now);
         self.operator.wants_deployment = false;
+        self.servers.on_dissolution();
         self.has_all_witnesses = false;
         self.disturb(now);
         for process in &self.servers.processes {

@@ -8,6 +8,7 @@ use crate::deployment::Outcome;
 use crate::server::{PORT, server_at};
 use config::Aof;
 use sim::World;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// Which ends of a process its data survives completely.
@@ -36,6 +37,8 @@ impl Persistence {
 pub(super) enum Verdict {
     /// Only that the faults end.
     Recovers,
+    /// The same, unless this in-sync replica has writes that the primary's files lack.
+    HasIntactPrimary { primary: usize, replica: usize },
     /// The promotion of an in-sync replica, such as this server.
     NeedsFailover { to: usize },
     /// LOSSLESS TAKEOVER. This server was the last primary.
@@ -79,12 +82,16 @@ pub(super) fn judge(world: &World, servers: &Servers, shard: &str) -> Outcome<Ve
     let Some(record) = readable.min_by_key(|record| record.position) else {
         return Err(format!("no majority of the witnesses of shard {shard} has its record"));
     };
-    let intact = record.copies.iter().position(|(copy, server)| !servers.has_lost(*server, copy));
-    Ok(match intact {
+    let intact = record.copies.iter().filter(|(copy, server)| !servers.has_lost(*server, copy));
+    let mut intact = Vec::from_iter(intact.map(|(_, server)| *server));
+    let primary = record.copies[0].1;
+    intact.sort_by_key(|server| (*server != primary, Reverse(servers.offset(*server))));
+    Ok(match intact[..] {
         _ if !record.is_enabled => Verdict::Recovers,
-        Some(0) => Verdict::Recovers,
-        Some(replica) => Verdict::NeedsFailover { to: record.copies[replica].1 },
-        None => Verdict::CopiesLost { primary: record.copies[0].1 },
+        [] => Verdict::CopiesLost { primary },
+        [replica, ..] if replica != primary => Verdict::NeedsFailover { to: replica },
+        [_, replica, ..] => Verdict::HasIntactPrimary { primary, replica },
+        [_] => Verdict::Recovers,
     })
 }
 

@@ -105,7 +105,12 @@ impl Operator {
         let verdict = guarantee::judge(world, servers, id)?;
         match verdict {
             Verdict::Recovers => return Ok(0),
-            Verdict::NeedsFailover { to } => {
+            Verdict::HasIntactPrimary { primary, replica }
+                if !servers.is_ahead(replica, primary) =>
+            {
+                return Ok(0);
+            }
+            Verdict::NeedsFailover { to } | Verdict::HasIntactPrimary { replica: to, .. } => {
                 let is_needed = self.spec.manual_failover_only && self.restore.is_none();
                 if is_needed && self.send(world, servers, to, "CLUSTER FAILOVER FORCE") {
                     self.retry_at.insert(to, world.time() + OUTAGE.0);

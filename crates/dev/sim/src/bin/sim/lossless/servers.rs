@@ -4,6 +4,7 @@ use super::probe::{Probe, ProbeState, Report};
 use super::{Directives, Persistence, Spec};
 use crate::client;
 use crate::counter_client::{TAGS, slot_of};
+use crate::deployment::Outcome;
 use crate::invariants::Tags;
 use crate::server::NodeView;
 use machine::{Address, Span};
@@ -44,6 +45,8 @@ pub(super) struct Servers {
     persistence: Persistence,
     /// Dead servers whose data files were removed or replaced.
     without_files: BTreeSet<usize>,
+    /// The primaries whose present process has served a shard.
+    have_served: BTreeSet<usize>,
     /// The recent report of each server, as of the last poll.
     pub(super) reports: Vec<Option<Report>>,
     /// By shard ID.
@@ -99,6 +102,37 @@ impl Servers {
         reports.filter_map(|(server, report)| Some((server, report.as_ref()?)))
     }
 
+    /// The replication offset in a server's recent report.
+    pub(super) fn offset(&self, server: usize) -> Option<u64> {
+        self.reports[server].as_ref()?.field("master_repl_offset")?.parse().ok()
+    }
+
+    /// Whether both servers have reported, and the first has more of the replication stream.
+    pub(super) fn is_ahead(&self, server: usize, other: usize) -> bool {
+        self.offset(server).zip(self.offset(other)).is_some_and(|(own, other)| own > other)
+    }
+
+    /// Invariant: a process that has served a shard is never an asynchronous primary. Call it at
+    /// each poll while the operator wants the deployment.
+    pub(super) fn check_primaries_stay_members(&mut self) -> Outcome<()> {
+        for (server, report) in self.reports.iter().enumerate() {
+            let Some(report) = report else { continue };
+            if report.is_set("lossless_serving") {
+                self.have_served.insert(server);
+            } else if report.primary().is_some() {
+                self.have_served.remove(&server);
+            } else if self.have_served.contains(&server) && !report.is_member() {
+                return Err(format!("server {server} is a primary that has left its deployment"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The operator dissolves the deployment.
+    pub(super) fn on_dissolution(&mut self) {
+        self.have_served.clear();
+    }
+
     /// The counters that a server owns or imports.
     pub(super) fn tags(&self, server: usize) -> Tags {
         let Some(view) = &self.processes[server].view else { return Tags::MAX };
@@ -152,6 +186,7 @@ impl Servers {
         let mut state = state.borrow_mut();
         state.losses += u64::from(self.without_files.remove(&process) || !was_saved);
         (state.report, state.command) = (None, None);
+        self.have_served.remove(&process);
     }
 
     /// Whether a fault has destroyed this copy. The server's own opinion does not count: one that
