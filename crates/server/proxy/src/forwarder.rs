@@ -28,8 +28,8 @@ use connector::{
 };
 use core::net::IpAddr;
 use machine::{
-    Action, Address, ConnId, Detail, Event, Instant, Level, Machine, Now, Out, Peer, Span, Status,
-    Token,
+    Action, Address, ConnId, Detail, Event, Instant, Level, Machine, NetError, Now, Out, Peer,
+    Span, Status, Token,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use tunnels::{Path, Tunnels};
@@ -111,6 +111,8 @@ pub struct Forwarder {
     budget: Budget,
     acknowledgements: DelayedAcknowledgements,
     outcomes: Outcomes,
+    /// When a server last refused a connection, which shows that its process has ended.
+    refused_at: Option<Instant>,
     maintenance: Option<Maintenance>,
     /// When the clients are closed before an exit. Until then, none may pop a job.
     drain_end: Option<Instant>,
@@ -193,6 +195,7 @@ impl Forwarder {
             budget: Budget::default(),
             acknowledgements: DelayedAcknowledgements::default(),
             outcomes: Outcomes::default(),
+            refused_at: None,
             maintenance: None,
             drain_end: None,
             is_exiting: false,
@@ -365,6 +368,9 @@ impl Forwarder {
             self.ports.drop_listeners(&waiting.client.route, out);
             return out.close(client);
         }
+        if let Some(resumption) = &mut waiting.client.resumption {
+            resumption.on_reconnected(self.refused_at);
+        }
         self.greet(&mut waiting.client, server, out);
         self.pairs.insert(client, server, waiting.client);
         // Input that arrived while connecting is still buffered.
@@ -434,6 +440,11 @@ impl Forwarder {
     fn closed(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
         self.closing.remove(&conn);
         if let Some(other) = self.pairs.other(conn) {
+            if let Some(Client { resumption: Some(resumption), state, .. }) =
+                self.pairs.client_mut(other)
+            {
+                resumption.on_closed_by_server(state, now);
+            }
             return self.detach(other, now, out);
         }
         if let Some(token) = self.tunnels.on_closed(conn) {
@@ -488,7 +499,12 @@ impl Machine for Forwarder {
                 self.accepted(conn, peer, listener, mono, out);
             }
             Event::Connected { conn, token, peer } => self.on_connected(conn, peer, token, out),
-            Event::ConnectFailed { token, .. } => self.failed(token, mono),
+            Event::ConnectFailed { token, why } => {
+                if why == NetError::Refused {
+                    self.refused_at = Some(mono);
+                }
+                self.failed(token, mono);
+            }
             Event::Resolved { token, addresses } => self.resolved(token, addresses, mono, out),
             Event::Closed { conn, .. } => self.closed(conn, mono, out),
             Event::Message { from, message } => {

@@ -29,6 +29,7 @@ mod reads;
 mod relay;
 mod resumption;
 mod subscriber;
+mod suspicion;
 
 pub use deployment_discovery::{DeploymentConfig, DeploymentDiscovery, Topology};
 pub use discovery::{DiscoveryConfig, PrimaryDiscovery};

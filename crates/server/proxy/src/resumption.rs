@@ -13,6 +13,7 @@ pub(crate) use kinds::{Blocking, Kind, kinds_of};
 use crate::client_state::{ClientState, Disconnect};
 use crate::greeting::ConnectionName;
 use crate::subscriber::MAX_HELD;
+use crate::suspicion::{FATAL_REQUEST, Suspicion};
 use connector::ReturnedClient;
 use kept::KeptRequests;
 use kinds::may_block;
@@ -36,6 +37,8 @@ pub(crate) struct Output<'r> {
     pub(crate) to_client: &'r [u8],
     /// After those bytes, the client has to discard its cache.
     pub(crate) invalidates_all: bool,
+    /// The proxy's own reply, which follows those bytes before a disconnect.
+    pub(crate) last_reply: &'static [u8],
 }
 
 /// What happens to a client's next request.
@@ -99,6 +102,15 @@ struct Interruption {
     is_planned: bool,
 }
 
+/// The requests that were unanswered when a server last closed the connection.
+#[derive(Clone, Copy, Debug)]
+struct Suspects {
+    /// The number of the last one.
+    last_request: u64,
+    closed_at: Instant,
+    suspicion: Suspicion,
+}
+
 /// What the proxy needs to continue one client.
 #[derive(Debug)]
 pub(crate) struct Resumption {
@@ -111,6 +123,7 @@ pub(crate) struct Resumption {
     /// What the latest server has called the connection; `None` until one has been greeted.
     connection: Option<ConnectionName>,
     interruption: Option<Interruption>,
+    suspects: Option<Suspects>,
     /// Since when the oldest unanswered request has been the server's next one.
     waiting_since: Instant,
     scanner: ReplyScanner,
@@ -127,6 +140,7 @@ impl Resumption {
             history: History::default(),
             connection: None,
             interruption: None,
+            suspects: None,
             waiting_since: Instant::default(),
             scanner: ReplyScanner::default(),
         }
@@ -319,6 +333,10 @@ impl Resumption {
         let mut at = 0;
         loop {
             if matches!(self.phase, Phase::Connecting | Phase::Restoring) && !state.is_repeating() {
+                if self.log.is_none() && self.suspicion(state).is_fatal() {
+                    output.last_reply = FATAL_REQUEST;
+                    return Err(Disconnect);
+                }
                 self.fetch_or_reopen(state, now, output);
             }
             if !self.is_busy() && !state.is_repeating() {
@@ -464,6 +482,32 @@ impl Resumption {
             self.connection.as_ref().is_none_or(|old| old.shares_cursors && name.shares_cursors);
         self.connection = Some(name);
         if self.history.has_cursor && !keeps_cursors { Err(Disconnect) } else { Ok(()) }
+    }
+
+    /// The server has closed the connection, possibly because one of the requests has crashed it.
+    pub(crate) fn on_closed_by_server(&mut self, state: &ClientState, now: Instant) {
+        // The requests behind a blocking command have not begun.
+        let is_blocked = self.history.last_blocking > state.answered();
+        if !state.awaits_replies() || is_blocked || self.is_interrupted() {
+            return;
+        }
+        let mut suspicion = self.suspicion(state);
+        suspicion.on_closed(self.kept.iter(), now.since(self.waiting_since));
+        self.suspects = Some(Suspects { last_request: state.sent(), closed_at: now, suspicion });
+    }
+
+    /// The client has a connection again. `refused_at`: when a server last refused one.
+    pub(crate) fn on_reconnected(&mut self, refused_at: Option<Instant>) {
+        let has_crashed = |suspects: &&mut Suspects| Some(suspects.closed_at) <= refused_at;
+        if let Some(suspects) = self.suspects.as_mut().filter(has_crashed) {
+            suspects.suspicion.on_refused();
+        }
+    }
+
+    /// The suspicion ends with the last of the requests that have caused it.
+    fn suspicion(&self, state: &ClientState) -> Suspicion {
+        let unanswered = self.suspects.filter(|own| own.last_request > state.answered());
+        unanswered.map_or_default(|suspects| suspects.suspicion)
     }
 
     /// The connection has ended. If the client can continue on another one, returns since when it

@@ -477,6 +477,60 @@ fn only_the_requests_that_have_not_run_are_sent_again_in_their_database() {
     assert!(bench.has_resumed() && !bench.closes(CLIENT));
 }
 
+/// Sends requests, whose server ends after `millis` without a reply, again and again. Returns how
+/// many servers have got them, of at most five.
+fn servers_that_get(requests: &str, millis: u64, is_crash: bool) -> usize {
+    let mut bench = Bench::in_replica_set();
+    bench.pass_on(SERVER, CLIENT, GREETED);
+    let mut sent = bench.pass_on(CLIENT, SERVER, &encode(requests));
+    for servers in 0..5 {
+        if sent != encode(requests) {
+            let error = bench.sent_to(CLIENT);
+            assert!(error.starts_with("-ERR The server crashed while") && bench.closes(CLIENT));
+            return servers;
+        }
+        bench.pass(millis);
+        bench.call(Event::Closed { conn: SERVER, why: CloseReason::Remote });
+        bench.pass(200);
+        if is_crash {
+            bench.refuse();
+            bench.pass(50);
+        }
+        bench.connect(SERVER);
+        bench.sent_to(SERVER);
+        sent = bench.pass_on(SERVER, SERVER, GREETED);
+    }
+    5
+}
+
+#[test]
+fn a_request_that_may_crash_servers_is_not_carried_to_all_of_them() {
+    assert_eq!(servers_that_get("LRANGE l 0 -1", 300, true), 1);
+    assert_eq!(servers_that_get("GET a; KEYS *", 300, true), 1);
+    assert_eq!(servers_that_get("LRANGE l 0 -1", 1, true), 2);
+    assert_eq!(servers_that_get("GET a", 300, true), 3);
+    assert_eq!(servers_that_get("XREAD BLOCK 0 STREAMS s 1; KEYS *", 300, true), 5);
+    assert_eq!(servers_that_get("LRANGE l 0 -1", 300, false), 5);
+}
+
+#[test]
+fn a_costly_write_gets_its_reply_if_it_has_run_before_the_crash() {
+    for (log, expected) in [("$4\r\n:3\r\n\r\n", ":3"), ("$0\r\n\r\n", "-ERR The server crashed")] {
+        let mut bench = Bench::logging();
+        bench.pass_on(CLIENT, SERVER, &encode("SUNIONSTORE d s"));
+        bench.pass(300);
+        bench.call(Event::Closed { conn: SERVER, why: CloseReason::Remote });
+        bench.pass(0);
+        bench.refuse();
+        bench.pass(50);
+        bench.connect(NEXT_SERVER);
+        let reply = bench.pass_on(NEXT_SERVER, CLIENT, &format!("{GREETED}{log}"));
+        assert!(reply.starts_with(expected), "{reply}");
+        assert_eq!(bench.closes(CLIENT), expected != ":3");
+        assert!(!bench.sent_to(NEXT_SERVER).contains("SUNIONSTORE"));
+    }
+}
+
 #[test]
 fn a_client_is_disconnected_if_a_request_in_flight_cannot_be_repeated() {
     for (requests, replies, is_kept) in [

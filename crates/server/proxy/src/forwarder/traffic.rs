@@ -164,7 +164,7 @@ fn pass_output(
     let mut output = Output::default();
     let taken = client.on_output(bytes, now, &mut output);
     out.queue(conn, output.to_client);
-    let taken = taken?;
+    let taken = taken.inspect_err(|_| out.queue(conn, output.last_reply))?;
     if output.invalidates_all {
         client.state.is_between_replies().then_some(()).ok_or(Disconnect)?;
         out.queue(conn, INVALIDATE_ALL);

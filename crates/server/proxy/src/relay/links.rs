@@ -11,7 +11,7 @@ use crate::pools::stats::ServerStats;
 use connector::{ConnectAttempt, SlotMap, Target};
 use core::net::IpAddr;
 use link::LinkState;
-use machine::{Address, ConnId, Instant, NetError, Out, Span, Status, Token};
+use machine::{Address, ConnId, Instant, Out, Span, Status, Token};
 use reattachment::Reattachment;
 pub(crate) use reattachment::Refusal;
 use std::collections::{BTreeMap, BTreeSet};
@@ -407,7 +407,8 @@ impl Links {
 
     /// Removes a connection, closing it if it is open.
     pub(crate) fn remove(&mut self, id: LinkId, out: &mut Out) -> Option<Box<Link>> {
-        self.get_mut(id)?.on_loss(None);
+        // A connection that the proxy closes has not waited for a server that has crashed.
+        self.get_mut(id)?.on_loss(None, Instant::default());
         self.disconnect(id, out);
         let (_, link) = self.all[id.at as usize].take()?;
         self.free.push(id.at);
@@ -542,15 +543,8 @@ impl Links {
 
     /// Ends the connection of a link, but keeps the link if a reply log can show the outcome of its
     /// writes. Returns whether it does.
-    pub(crate) fn begin_reattachment(
-        &mut self,
-        id: LinkId,
-        why: Option<NetError>,
-        now: Instant,
-        out: &mut Out,
-    ) -> bool {
+    pub(crate) fn begin_reattachment(&mut self, id: LinkId, now: Instant, out: &mut Out) -> bool {
         let Some(link) = self.get_mut(id) else { return false };
-        link.on_loss(why);
         let Some(slot) = link.first_logged_write().filter(|_| !link.is_half_closing()) else {
             return false;
         };

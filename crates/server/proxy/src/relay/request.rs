@@ -1,6 +1,7 @@
 //! A request on its way from a client to a server, and the recipient of its reply.
 
 use crate::resumption::Blocking;
+use crate::suspicion::Suspicion;
 use machine::{ConnId, Instant, Span};
 use std::sync::Arc;
 use wire::command::Command;
@@ -109,6 +110,7 @@ pub(crate) struct PendingRequest {
     pub(crate) tries: u8,
     /// How many connections a server has closed instead of answering it.
     pub(crate) closes: u8,
+    pub(crate) suspicion: Suspicion,
     /// Number of replies to skip before the final one.
     pub(crate) skip_replies: u32,
     /// For a transaction, [`Framing::before_exec`] and [`Framing::held_back`]; otherwise 0.
@@ -158,6 +160,7 @@ impl PendingRequest {
             may_precede_write: false,
             tries: 0,
             closes: 0,
+            suspicion: Suspicion::default(),
             skip_replies: 0,
             before_exec: 0,
             held_back: 0,

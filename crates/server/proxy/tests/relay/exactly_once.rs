@@ -198,3 +198,32 @@ fn a_script_with_an_error_of_its_own_runs_once_although_the_cluster_has_failed_s
     assert_eq!(rig.ask(&client, "EVAL x 1 a"), DOWN);
     assert_eq!(rig.heard(1, "EVAL x"), 1);
 }
+
+const FATAL: &str = "-ERR The server crashed while this request was in flight";
+
+#[test]
+fn a_costly_request_that_has_run_long_is_not_carried_to_the_next_primary() {
+    for request in ["LRANGE l 0 -1", "SUNIONSTORE {l}d {l}s"] {
+        let name = request.split(' ').next().unwrap();
+        let (mut rig, client) = logging(&[name, "GET"]);
+        let bystander = rig.client();
+        assert_eq!(rig.ask(&client, request) + &rig.ask(&bystander, "GET a"), "");
+        rig.world.kill(rig.servers[0]);
+        assert_eq!(rig.after(100, &bystander), "");
+        fail_over(&mut rig, "");
+        assert_eq!(rig.after(1000, &bystander), "2");
+        let reply = rig.after(0, &client);
+        assert!(reply.starts_with(FATAL), "{reply}");
+        assert_eq!(rig.heard(2, name), 0);
+        assert_eq!(rig.ask(&client, request), "2", "the client may try again");
+    }
+}
+
+#[test]
+fn a_costly_request_is_repeated_if_its_server_has_not_crashed() {
+    let (mut rig, client) = logging(&["LRANGE"]);
+    assert_eq!(rig.ask(&client, "LRANGE l 0 -1"), "");
+    rig.world.pause(rig.servers[0]);
+    rig.owner(2);
+    assert_eq!(rig.after(3000, &client), "2");
+}

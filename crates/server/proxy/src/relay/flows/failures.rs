@@ -11,9 +11,6 @@ use crate::resumption::{Blocking, Kind, kinds_of};
 use machine::{NetError, Now, Out, Span};
 use wire::command::CommandId;
 
-const CLOSED_REPEATEDLY: &[u8] =
-    b"-ERR The server closes the connection instead of answering this request: its reply may \
-    exceed client-output-buffer-limit or maxmemory-clients\r\n";
 /// After this long without a reply, the permission checks at a node are sent to another node.
 const REPEAT_AFTER: Span = Span::millis(500);
 /// The last node that is asked may take its time, so that a slow network cannot prevent an answer.
@@ -40,9 +37,12 @@ pub(super) enum Outcome {
 impl Relay {
     /// Handles a failed or closed server connection.
     pub(super) fn lost(&mut self, id: LinkId, why: Option<NetError>, now: Now, out: &mut Out) {
+        if let Some(link) = self.links.get_mut(id) {
+            link.on_loss(why, now.mono);
+        }
         if self.links.is_reattaching(id) {
             self.links.end_attempt(id, Refusal::Transient, now.mono, out);
-        } else if !self.links.begin_reattachment(id, why, now.mono, out) {
+        } else if !self.links.begin_reattachment(id, now.mono, out) {
             return self.end_link(id, Outcome::Unknown(why), now, out);
         }
         let Some(link) = self.links.get(id) else { return };
@@ -111,7 +111,7 @@ impl Relay {
     pub(super) fn retry_or_fail(
         &mut self,
         (link, front, login): (LinkId, u16, LoginId),
-        LostRequest { pending, bytes, is_in_doubt, is_cause }: LostRequest,
+        LostRequest { pending, bytes, is_in_doubt, blame }: LostRequest,
         error: &[u8],
         now: Now,
         out: &mut Out,
@@ -125,8 +125,8 @@ impl Relay {
                 if self.abort_watching_exec(&retry, now, out) {
                     return;
                 }
-                if is_cause {
-                    self.deliver(id, CLOSED_REPEATEDLY, now, out);
+                if let Some(blame) = blame {
+                    self.deliver(id, blame, now, out);
                 } else if !is_cluster {
                     self.deliver(id, error, now, out);
                 } else if let Some(client) = self.clients.get(id.client) {

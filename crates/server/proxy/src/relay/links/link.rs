@@ -6,6 +6,7 @@ use crate::pools::stats::ServerStats;
 use crate::relay::login::LoginId;
 use crate::relay::merge::is_error;
 use crate::relay::request::{ClientId, LARGE, PendingRequest, Recipient, RequestId, Words};
+use crate::suspicion::FATAL_REQUEST;
 use connector::ConnectAttempt;
 use machine::{ConnId, Instant, NetError, Out, Span};
 use std::collections::VecDeque;
@@ -28,11 +29,18 @@ pub(super) enum LinkState {
     Disconnected,
 }
 
+const CLOSED_REPEATEDLY: &[u8] =
+    b"-ERR The server closes the connection instead of answering this request: its reply may \
+    exceed client-output-buffer-limit or maxmemory-clients\r\n";
+
 /// How a connection has ended.
 #[derive(Clone, Copy)]
 struct Loss {
     why: Option<NetError>,
+    at: Instant,
     was_ready: bool,
+    /// The server has refused a connection since, or this one.
+    is_crash: bool,
     /// How many of the link's requests the server may have got, including the answered ones.
     sent_requests: u64,
 }
@@ -110,8 +118,8 @@ pub(crate) struct LostRequest {
     pub(crate) bytes: Vec<u8>,
     /// It is a write that the server may have executed.
     pub(crate) is_in_doubt: bool,
-    /// The server seems to close each connection on which it gets this request.
-    pub(crate) is_cause: bool,
+    /// Its reply, if it seems to be the cause of the loss.
+    pub(crate) blame: Option<&'static [u8]>,
 }
 
 impl Link {
@@ -480,8 +488,10 @@ impl Link {
 /// The loss of the connection.
 impl Link {
     /// Records which requests have been sent, unless the connection has been lost before.
-    pub(crate) fn on_loss(&mut self, why: Option<NetError>) {
-        if self.loss.is_some() {
+    pub(crate) fn on_loss(&mut self, why: Option<NetError>, now: Instant) {
+        let is_crash = why == Some(NetError::Refused);
+        if let Some(loss) = &mut self.loss {
+            loss.is_crash |= is_crash;
             return;
         }
         let was_ready = self.is_ready();
@@ -495,7 +505,7 @@ impl Link {
             was_sent
         });
         let sent_requests = self.answered_requests() + sent.count() as u64;
-        self.loss = Some(Loss { why, was_ready, sent_requests });
+        self.loss = Some(Loss { why, at: now, was_ready, is_crash, sent_requests });
     }
 
     pub(super) fn take_state(&mut self) -> LinkState {
@@ -526,17 +536,27 @@ impl Link {
 
     /// Takes the oldest request of a lost connection.
     pub(crate) fn take_lost(&mut self, now: Instant) -> Option<LostRequest> {
-        let Loss { why, was_ready, sent_requests } = self.loss?;
+        let Loss { why, at, was_ready, is_crash, sent_requests } = self.loss?;
         let was_sent = self.answered_requests() < sent_requests;
         let (mut pending, mut bytes) = self.copy_oldest()?;
         self.pop_request();
+        let is_closed = was_sent && why != Some(NetError::TimedOut);
+        if is_closed && !pending.blocks {
+            pending.suspicion.on_closed([&bytes[..]].into_iter(), at.since(pending.sent));
+        }
+        if is_crash {
+            pending.suspicion.on_refused();
+        }
         if was_ready {
             pending.prepare_retry(&mut bytes, now);
         }
-        let is_closed = was_sent && why != Some(NetError::TimedOut);
-        let is_cause = is_closed && pending.is_suspect();
+        let blame = if pending.suspicion.is_fatal() {
+            Some(FATAL_REQUEST)
+        } else {
+            (is_closed && pending.is_suspect()).then_some(CLOSED_REPEATEDLY)
+        };
         pending.closes += u8::from(is_closed);
-        Some(LostRequest { is_in_doubt: pending.writes && was_sent, pending, bytes, is_cause })
+        Some(LostRequest { is_in_doubt: pending.writes && was_sent, pending, bytes, blame })
     }
 }
 
