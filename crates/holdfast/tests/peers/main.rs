@@ -29,6 +29,7 @@ mod debug;
 mod errors_and_command_docs;
 mod failover;
 mod file_compatibility;
+mod full_queues;
 mod full_sync;
 mod helm;
 mod introspection;

@@ -10,11 +10,14 @@ mod defrag;
 mod doctor;
 mod info;
 mod oom_score;
+mod reserve;
 
 pub(crate) use allowance::{Allowance, is_far_above, with_slack};
 use defrag::Defragmenter;
 pub(crate) use info::MemoryStats;
 pub(crate) use oom_score::{OomScore, ScoreResult};
+pub(crate) use reserve::QueueEffect;
+use reserve::Reserve;
 
 use crate::primary::ReplicaLinks;
 use crate::replication_stream::ReplicationStream;
@@ -55,6 +58,7 @@ pub(crate) struct Memory {
     /// How many such jobs have ended: `lazyfreed_objects`.
     freed: u64,
     defrag: Defragmenter,
+    reserve: Reserve,
     /// The bytes that counted against `maxmemory` at the last measurement.
     counted: u64,
     /// A limit that applies instead of a lower `maxmemory`, or 0.
@@ -88,6 +92,16 @@ impl Memory {
     /// The same, to advance it.
     pub(crate) fn defrag_mut(&mut self) -> &mut Defragmenter {
         &mut self.defrag
+    }
+
+    /// The memory above `maxmemory` for the consumers of queues.
+    pub(crate) fn reserve(&self) -> &Reserve {
+        &self.reserve
+    }
+
+    #[inline]
+    pub(crate) fn reserve_mut(&mut self) -> &mut Reserve {
+        &mut self.reserve
     }
 
     /// Records `used_memory_startup`.

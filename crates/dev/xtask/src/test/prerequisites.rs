@@ -6,11 +6,12 @@ use std::process::{Command, Stdio};
 use testkit::tree;
 
 /// A Debian package, and a command that succeeds if it is installed.
-const PACKAGES: [(&str, &str, &[&str]); 10] = [
+const PACKAGES: [(&str, &str, &[&str]); 11] = [
     ("redis-server", "redis-server", &["--version"]),
     ("redis-tools", "redis-cli", &["--version"]),
     ("nutcracker", "nutcracker", &["--version"]),
     ("python3-redis", "/usr/bin/python3", &["-c", "import redis.cluster"]),
+    ("python3-pip", "/usr/bin/python3", &["-c", "import pip"]),
     ("tcl", "tclsh", &["/dev/null"]),
     ("tcl-tls", "sh", &["-c", "echo 'exit [catch {package require tls}]' | tclsh"]),
     ("openssl", "openssl", &["version"]),

@@ -1,7 +1,7 @@
 //! Enforces `maxmemory` and client buffer limits: evicts keys and clients, or reports OOM.
 
 use crate::clients::LimitContext;
-use crate::memory::{Memory, MemoryUsers, eviction_rule};
+use crate::memory::{Memory, MemoryUsers, QueueEffect, eviction_rule};
 use crate::node::Node;
 use crate::request::RequestContext;
 use machine::{ConnId, Level, Now, Out};
@@ -85,6 +85,14 @@ impl Node {
             self.perform_evictions(excess, MIN_KEYS_PER_COMMAND.saturating_add(left), now);
         self.memory.set_budget(left.saturating_sub(keys.saturating_sub(MIN_KEYS_PER_COMMAND)));
         room != EvictionResult::Exhausted
+    }
+
+    /// Whether a command may run although [`Node::ensure_memory`] has found no room.
+    #[cold]
+    pub(crate) fn fits_in_reserve(&self, effect: QueueEffect, now: Now, out: &Out) -> bool {
+        let allowed =
+            self.memory.reserve().allowed_excess(effect, self.config.memory.limit, now.mono);
+        self.is_member() && allowed > 0 && self.excess(out) <= allowed
     }
 
     /// Evicts at the end of an event-loop iteration, whatever caused memory use to grow.

@@ -3,6 +3,7 @@
 
 use super::RequestContext;
 use crate::clustering::RouteError;
+use crate::memory::QueueEffect;
 use crate::node::Node;
 use GateError::{AofWrite, Fixed, Lossless, Subscribed};
 use script::Flags;
@@ -89,6 +90,18 @@ pub(crate) fn demands_of_queue(id: CommandId, session: &Session) -> u32 {
     }
 }
 
+/// What a request does to a queue. EXEC does what its commands do.
+#[cold]
+fn queue_effect(spec: &Command, session: &Session) -> QueueEffect {
+    match &session.transaction.queue {
+        Some(queue) if spec.id == CommandId::Exec => {
+            let queued = (0..queue.requests.len()).map(|index| queue.requests.get(index).0);
+            queued.map(QueueEffect::of).max().unwrap_or(QueueEffect::None)
+        }
+        _ => QueueEffect::of(spec),
+    }
+}
+
 /// Returns the admission checks for a script's declared flags. A script without flags is checked
 /// per command.
 pub(crate) fn demands_of_script(flags: Flags) -> u32 {
@@ -112,7 +125,7 @@ impl Node {
     /// exhausted.
     pub(super) fn check_memory(
         &mut self,
-        id: CommandId,
+        spec: &Command,
         demands: u32,
         session: &Session,
         cx: &mut RequestContext<'_>,
@@ -120,12 +133,14 @@ impl Node {
         use CommandId::{Discard, Exec, Quit, Reset};
         // Queueing uses memory, whatever the command.
         let queued = session.transaction.queue.is_some()
-            && !matches!(id, Discard | Exec | Quit | Reset)
+            && !matches!(spec.id, Discard | Exec | Quit | Reset)
             && session.is_authenticated();
         if self.active_gates & gate::MEMORY == 0 || !(queued || demands & gate::MEMORY != 0) {
             return demands;
         }
-        if self.ensure_memory(session, cx) {
+        if self.ensure_memory(session, cx)
+            || self.fits_in_reserve(queue_effect(spec, session), cx.now, cx.out)
+        {
             demands & !gate::MEMORY
         } else {
             demands | gate::MEMORY

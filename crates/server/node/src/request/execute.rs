@@ -4,6 +4,7 @@ use super::admit::{self, AOF_WRITE_ERROR, CommandRejection, GateError};
 use super::muting::arm_reply_skip;
 use crate::clustering::{LATE_KEY, RouteContext};
 use crate::data::is_live;
+use crate::memory::QueueEffect;
 use crate::node::Node;
 use authority::access::{Operation, Verdict};
 use machine::{Now, Out};
@@ -28,6 +29,7 @@ pub(crate) struct CommandDispatch {
     pub(crate) estimator: Option<Estimator>,
     /// Its running time is bounded by the size of the request.
     pub(crate) brief: bool,
+    pub(crate) queue_effect: QueueEffect,
 }
 
 /// The specs of all commands, at the index of their ids.
@@ -39,6 +41,7 @@ pub(crate) fn specs() -> Vec<CommandDispatch> {
             handler: store::command::handler(spec.id),
             estimator: store::command::estimator(spec.id),
             brief: spec.flags.has(command::flag::FAST) || spec.complexity.starts_with("O(1)"),
+            queue_effect: QueueEffect::of(spec),
         })
         .collect()
 }
@@ -139,7 +142,7 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         let start = cx.buffer.len();
-        let CommandDispatch { handler, estimator, .. } = self.specs[spec.id as usize];
+        let CommandDispatch { handler, estimator, queue_effect, .. } = self.specs[spec.id as usize];
         match handler {
             Some(handler)
                 if let Some(estimator) = estimator
@@ -153,6 +156,9 @@ impl Node {
         if self.data.effects.changes() != 0 {
             let taken = self.commit_taking(session.db, call.request.args, call.raw);
             session.written.offset = Some(self.stream.end());
+            if queue_effect == QueueEffect::Consumes {
+                self.memory.reserve_mut().on_consumed(cx.now.mono);
+            }
             if self.files.aof().is_on() && self.stream.is_final() {
                 let key = spec.one_key.then_some(call.request.hash);
                 session.written.batch = self.files.aof_mut().record_write(key);
@@ -247,7 +253,7 @@ impl Node {
             if session.transaction.queue.is_some() {
                 demands |= self.demands_in_queue(spec, args);
             }
-            demands = self.check_memory(spec.id, demands, session, cx);
+            demands = self.check_memory(spec, demands, session, cx);
             shut = (session.closed_gates | self.active_gates) & demands != 0;
         }
         if shut {

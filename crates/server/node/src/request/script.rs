@@ -8,6 +8,7 @@
 use super::script_host::ScriptHost;
 use super::{Call, RequestContext, admit};
 use crate::blocked::hold;
+use crate::memory::QueueEffect;
 use crate::node::{CRON_PERIOD, Node};
 use crate::scripting::{
     Callee, PendingTransaction, ScriptRules, ScriptRun, ScriptSessionState, ScriptSha, StopCause,
@@ -102,7 +103,8 @@ impl Node {
         if !flags.declared {
             demands |= gate::FRESH;
         }
-        if !short {
+        // Its commands are checked one by one too.
+        if !short || self.fits_in_reserve(QueueEffect::None, cx.now, cx.out) {
             demands &= !gate::MEMORY;
         }
         let passed = self.check_gates(command::get(CommandId::Eval), session, demands);

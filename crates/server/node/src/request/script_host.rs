@@ -3,6 +3,7 @@
 use super::admit::{self, GateError};
 use super::{Call, RequestContext};
 use crate::clustering::{RouteError, common_slot};
+use crate::memory::QueueEffect;
 use crate::node::Node;
 use crate::scripting::{ScriptRun, StopCause};
 use machine::{Level, Now, Out, Span, UnixMicros};
@@ -86,7 +87,11 @@ impl<'c> ScriptHost<'c> {
                 None => {}
             }
         }
-        if self.run.rules.oom && !self.run.wrote && spec.flags.has(flag::DENYOOM) {
+        if self.run.rules.oom
+            && !self.run.wrote
+            && spec.flags.has(flag::DENYOOM)
+            && !self.node.fits_in_reserve(QueueEffect::of(spec), self.now, self.out)
+        {
             return Err("OOM command not allowed when used memory > 'maxmemory'.".into());
         }
         self.run.wrote |= writes;
