@@ -8,7 +8,7 @@ use crate::queue::Queue;
 use crate::rng::SimRng;
 use crate::transcript::Entry;
 use crate::world::HostId;
-use machine::{Address, AnyMessage, FileOp, Instant, Now, Ticket, UnixMicros};
+use machine::{Address, AnyMessage, FileOp, Instant, Now, Span, Ticket, UnixMicros};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -77,6 +77,8 @@ pub(crate) struct Core {
     pub(crate) last_message_arrival: BTreeMap<(Address, Address), u64>,
     /// Range of the message delay, in nanoseconds.
     pub(crate) message_delay: (u64, u64),
+    /// See [`machine::Out::time_slice`].
+    pub(crate) time_slice: Span,
     /// Groups of state machines that exit together.
     pub(crate) process_groups: Vec<Vec<u32>>,
     /// Seed for generators that are independent of `rng`.
@@ -96,6 +98,7 @@ impl Core {
             transcript: Vec::new(),
             last_message_arrival: BTreeMap::new(),
             message_delay: (1_000, 50_000),
+            time_slice: Span::millis(2),
             process_groups: Vec::new(),
             seed,
             crash_pending: false,

@@ -204,6 +204,7 @@ impl Process {
         self.turns.next = None;
         self.now = core.now(self.host);
         self.out.set_virtual_ticks(core.time);
+        self.out.set_time_slice(core.time_slice);
         let start = self.out.ticks();
         let input = self.intake(core);
         let units = match self.out.take_more_work() {

@@ -43,6 +43,21 @@ impl World {
         }
     }
 
+    /// An empty world for a run under random faults. With every eighth seed, the servers interrupt
+    /// each pipeline after each request.
+    pub fn for_random_run(seed: u64) -> Self {
+        let mut world = World::new(seed);
+        if seed % 8 == 3 {
+            world.set_time_slice(Span(0));
+        }
+        world
+    }
+
+    /// Sets how long the state machines process the input of one connection at a time.
+    pub fn set_time_slice(&mut self, span: Span) {
+        self.core.time_slice = span;
+    }
+
     /// Adds a host.
     pub fn host(&mut self, name: &str, ip: IpAddr) -> HostId {
         let disk = Disk::new(self.core.seed ^ (self.core.hosts.len() as u64) << 32);

@@ -42,7 +42,8 @@
 //! # State machine obligations
 //!
 //! 1. Calls are short: long work is split into units and continued at [`Event::TurnEnd`].
-//! 2. Decisions depend on time only through `now`; [`Out::ticks`] is for reporting.
+//! 2. Decisions depend on time only through `now`. [`Out::ticks`] is for reporting, and for leaving
+//!    input to a later iteration when [`Out::time_slice`] has passed.
 //! 3. A [`ConnId`] is forgotten at `Closed`.
 #![no_std]
 #![forbid(unsafe_code)]

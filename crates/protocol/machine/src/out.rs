@@ -8,7 +8,7 @@ use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
 use core::fmt::Write;
 use core::ops::Range;
 
-/// The source of `ticks`, which are used for reporting and never for decisions.
+/// The source of `ticks`, which are used for reporting and for [time slices](Out::time_slice).
 pub enum Stopwatch {
     /// A hardware counter and its frequency in ticks per second.
     Hardware(fn() -> u64, u64),
@@ -46,6 +46,7 @@ pub struct Out {
     tickets: u64,
     opened: OpenBarriers,
     stopwatch: Stopwatch,
+    time_slice: u64,
     memory: Option<MemoryGauge>,
     settings: Settings,
 }
@@ -352,6 +353,12 @@ impl Out {
         }
     }
 
+    /// For how many ticks the input of one connection should be processed before that of the others.
+    #[inline]
+    pub fn time_slice(&self) -> u64 {
+        self.time_slice
+    }
+
     /// A new ticket.
     pub fn ticket(&mut self) -> Ticket {
         self.tickets += 1;
@@ -470,6 +477,7 @@ impl Out {
             tickets: 0,
             opened: OpenBarriers::default(),
             stopwatch,
+            time_slice: u64::MAX,
             memory: None,
             settings: Settings {
                 least: Some(Level::Debug),
@@ -582,6 +590,12 @@ impl Out {
         output.clear(pool);
         self.first.retain(|c| *c != conn);
         self.drained.retain(|c| *c != conn);
+    }
+
+    /// Sets what [`Out::time_slice`] returns, to at most a second. Initially there is no limit.
+    #[inline]
+    pub fn set_time_slice(&mut self, span: Span) {
+        self.time_slice = span.0 * self.ticks_per_second() / Span::secs(1).0;
     }
 
     /// Sets virtual time, for a driver whose stopwatch is virtual.

@@ -93,6 +93,8 @@ pub enum Awaited {
     Script,
     /// A read of many elements has produced its reply on another thread.
     LongRead,
+    /// The other clients have had their turn.
+    Turn,
     /// Fewer replies are held for a commit in lossless mode.
     HeldReplies,
     /// The witnesses have decided an election or a change of lossless mode.

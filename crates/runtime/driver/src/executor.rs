@@ -17,7 +17,7 @@ use crate::work_budget::WorkBudget;
 use crate::{Mailboxes, crash, memory_keeper, net, process_metrics, sys, title};
 use machine::{
     Action, Address, CloseReason, ConnId, Event, HostSettings, Instant, Machine, NetError, Now,
-    Out, Peer, ProcessMetrics, Span, TURN_CONNS, Ticket, Token, io_thread_files,
+    Out, Peer, ProcessMetrics, READ_BATCH, Span, TURN_CONNS, Ticket, Token, io_thread_files,
 };
 use mio::{Events, Registry, Waker};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -36,6 +36,10 @@ const METRICS_PERIOD: [Span; 2] = [Span::millis(90), Span::millis(110)];
 /// An iteration ends after reading for this long, so that replies do not wait for all ready
 /// connections. The next iteration continues with them.
 const LONG_TURN: Span = Span::micros(500);
+/// The ready connections share this time, and a connection that is not ready yet waits for it. Each
+/// gets a time slice within these bounds. A shorter one would be spent on system calls.
+const ROUND: Span = Span::millis(8);
+const TIME_SLICE: [Span; 2] = [Span::micros(30), Span::millis(2)];
 /// While many connections are ready, the links to other servers are read in between, at this
 /// interval. A proxy may have thousands of links, so each link adds to the interval.
 const LINK_INTERVAL: Span = Span::millis(2);
@@ -316,7 +320,8 @@ impl<M: Machine> Executor<M> {
 
     /// Delivers everything that is ready. Returns whether there was anything.
     fn intake(&mut self, events: &Events) -> bool {
-        let mut busy = !events.is_empty() || !self.pending.ready.is_empty();
+        let unfinished = self.pending.ready.len();
+        let mut busy = !events.is_empty() || unfinished > 0;
         if self.services.notes.has_lazy() {
             self.take_notes();
         }
@@ -336,6 +341,10 @@ impl<M: Machine> Executor<M> {
             busy = true;
             self.run_batches();
         }
+        if unfinished > READ_BATCH && unfinished < self.pending.ready.len() {
+            // The connections that have just had a turn go last.
+            self.pending.ready.rotate_left(unfinished);
+        }
         self.read_ready();
         self.move_misplaced();
         for id in std::mem::take(&mut self.pending.unwritten) {
@@ -350,6 +359,8 @@ impl<M: Machine> Executor<M> {
         self.round.since = monotonic();
         self.schedule.links_due = self.schedule.links_due.max(self.round.since + LINK_INTERVAL);
         let mut left = self.pending.ready.len();
+        let share = Span(ROUND.0 / left.max(1) as u64);
+        self.out.set_time_slice(share.clamp(TIME_SLICE[0], TIME_SLICE[1]));
         while left > 0 || !self.is_batch_delivered() {
             if self.is_batch_delivered() {
                 left -= self.read_batch(left);

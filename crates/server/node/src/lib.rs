@@ -58,6 +58,7 @@ mod slot_jobs;
 mod snapshot;
 mod statistics;
 mod stream_note;
+mod turns;
 
 pub use fresh_start::FreshStart;
 pub use lossless::LeaseKeeper;

@@ -29,6 +29,7 @@ use crate::shutdown::Shutdown;
 use crate::slot_jobs::{ShardMarkers, SlotClaims, SlotExport, SlotImport, SlotJobs, SlotPause};
 use crate::snapshot::Snapshot;
 use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
+use crate::turns::Turns;
 use authority::restart::Mode;
 use authority::role::Role;
 use config::{Allowed, Config, ConfigSet};
@@ -99,6 +100,7 @@ pub struct Node {
     pub(crate) limits: ClientLimits,
     pub(crate) listings: ClientLists,
     pub(crate) long_reads: LongReads,
+    pub(crate) turns: Turns,
     /// The IDs of the sessions that were [accepted beyond `maxclients`](gate::PROVISIONAL), oldest
     /// first. Some may have ended or been admitted since.
     pub(crate) provisional: VecDeque<u64>,
@@ -216,6 +218,7 @@ impl Node {
             limits: ClientLimits::default(),
             listings: ClientLists::default(),
             long_reads: LongReads::default(),
+            turns: Turns::default(),
             monitors: Monitors::default(),
             replays: Replays::default(),
             subscriptions: Subscriptions::default(),
@@ -379,6 +382,7 @@ impl Node {
 
     fn turn_end(&mut self, units: u32, now: Now, out: &mut Out) {
         self.current_client = 0;
+        self.turns.advance(&mut self.sessions, now.mono, out);
         self.advance_lossless(now, out);
         self.finish_migrations(now, out);
         if self.advance_script(now, out) {

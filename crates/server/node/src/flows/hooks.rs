@@ -27,7 +27,7 @@ impl Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
             acl, certificates, slot_import, slot_pause, replays, isolation, proxy_start, member,
-            long_reads,
+            long_reads, turns,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
@@ -61,6 +61,7 @@ impl Node {
         limits.forget(conn);
         listings.forget(conn);
         long_reads.take(conn);
+        turns.forget(conn);
         monitors.forget(conn);
         replays.forget(conn);
         files.forget(conn);
@@ -90,7 +91,7 @@ impl Node {
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
             statistics: _, certificates: _, event_log: _, slot_export: _, slot_import: _,
-            slot_claims: _, slot_pause: _, isolation: _,
+            slot_claims: _, slot_pause: _, isolation: _, turns: _,
             // These have no timeout.
             run_id: _, random: _, started: _, metrics: _, turn_began: _, specs: _,
             sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,

@@ -46,6 +46,7 @@ impl Node {
         if !self.failover.is_on() || !is_possible {
             return;
         }
+        self.turns.resume_all(&mut self.sessions, out);
         let clients = self.sessions.iter().filter(|session| {
             self.is_proxy_client(&session.peer)
                 && can_move(session)

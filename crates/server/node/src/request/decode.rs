@@ -64,6 +64,7 @@ impl Node {
         session.activity.active = now.mono;
         self.current_client = session.id;
         let ticks = out.ticks();
+        self.turns.begin(ticks, out);
         let stamp = self.config.stamp(now);
         let mut cx = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
         // Counted first, so that CLIENT INFO includes its own request. The rest is delivered again.
@@ -324,6 +325,9 @@ impl Node {
             }
             if session.closing {
                 break;
+            }
+            if self.turns.is_over(cx.ticks) {
+                self.turns.end(session, cx.out);
             }
             if session.waiting.is_on() && i + 1 < batch.len() && !may_run_next(session, batch, i) {
                 return Some(batch.raw(i + 1));

@@ -178,6 +178,11 @@ impl Deployment {
         desk
     }
 
+    /// Limits the network between the clients and a server.
+    pub(crate) fn limit_client_bandwidth(&mut self, server: usize, bytes_per_second: u64) {
+        self.world.link(self.hosts[server], self.clients).bandwidth = Some(bytes_per_second);
+    }
+
     /// Connects a new client, which sends these bytes once time advances.
     pub(crate) fn send(&mut self, server: usize, bytes: Vec<u8>) -> Client {
         let client = self.client(server);

@@ -149,7 +149,7 @@ const INFO_INTERVAL: Span = Span::millis(200);
 impl Deployment {
     /// Empty servers that do not know one another.
     pub(crate) fn new(seed: u64, shape: DeploymentSpec) -> Self {
-        let mut world = World::new(seed);
+        let mut world = World::for_random_run(seed);
         world.set_message_delay(1_000, shape.message_delay.0);
         let changes = Rc::new(Cell::new(0));
         let count = shape.founders();

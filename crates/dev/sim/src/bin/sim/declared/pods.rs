@@ -162,7 +162,7 @@ fn new_relay(config: &Config) -> proxy::Relay {
 
 impl Site {
     pub(super) fn new(plan: &Plan) -> Self {
-        let mut world = World::new(plan.seed);
+        let mut world = World::for_random_run(plan.seed);
         let mut set = |name, shape, count, most: u8| {
             let pod = |number| {
                 let ip = Ipv4Addr::new(10, 9, most, number).into();

@@ -73,7 +73,7 @@ pub(super) struct Deployment {
 impl Deployment {
     pub(super) fn new(seed: u64, shape: &DeploymentSpec) -> Self {
         let mut site = Deployment {
-            world: World::new(seed),
+            world: World::for_random_run(seed),
             shape: shape.clone(),
             programs: Vec::new(),
             clients: Vec::new(),
