@@ -172,7 +172,13 @@ impl Server {
         self.kibibytes("VmHWM:") >> 10
     }
 
-    /// The same without the program's code, whose resident part depends on the page cache.
+    /// Lowers that peak to the present resident memory, and returns it.
+    pub fn reset_peak_memory(&self) -> Result<u64> {
+        fs::write(format!("/proc/{}/clear_refs", self.pid()), "5")?;
+        Ok(self.peak_mebibytes())
+    }
+
+    /// The peak without the program's code, whose resident part depends on the page cache.
     pub fn peak_data_mebibytes(&self) -> u64 {
         self.kibibytes("VmHWM:").saturating_sub(self.kibibytes("RssFile:")) >> 10
     }

@@ -15,6 +15,7 @@ mod measure;
 mod messages;
 mod migration;
 mod options;
+mod overload;
 mod peers;
 mod proxies;
 mod release;
@@ -63,6 +64,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Instead { workloads: true, .. } => workloads::run(options),
         Instead { release: Some(release), .. } => release::run(options, release),
         Instead { replica_set: true, .. } => replica_set::run(options),
+        Instead { overload: true, .. } => overload::run(options),
         Instead { sweep: true, .. } => sweep::run(options),
         Instead { deployed: true, .. } => deployed::run(options),
         Instead { migration: true, .. } => migration::run(options),

@@ -71,6 +71,9 @@ pub(crate) struct Instead {
     /// Compare a replica set with a Valkey primary and two replicas, also behind HAProxy
     #[arg(long, conflicts_with_all = ["acl", "tls", "connections"])]
     pub(crate) replica_set: bool,
+    /// Measure how long other clients wait while one client overloads a deployment, or Valkey
+    #[arg(long, conflicts_with_all = ["acl", "tls", "connections"])]
+    pub(crate) overload: bool,
     /// Compare this many I/O threads with one, in Holdfast and in Valkey
     #[arg(long, value_name = "N", conflicts_with = "tls")]
     pub(crate) threads: Option<u8>,
@@ -84,7 +87,7 @@ pub(crate) struct Instead {
 #[derive(Clone, clap::Args)]
 pub(crate) struct Shape {
     /// Number of keys to preload and then access at random
-    #[arg(long, default_value_t = 100_000)]
+    #[arg(long, default_value_t = 100_000, default_value_if("overload", "true", "3000000"))]
     pub(crate) keys: u64,
     /// Value size in bytes
     #[arg(long, default_value_t = 256)]
