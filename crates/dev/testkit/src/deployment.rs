@@ -1,14 +1,18 @@
 //! A self-managing deployment on the loopback address.
 
+use crate::client::Client;
 use crate::connection::{Connection, check_field, field};
 use crate::wait::or_panic;
-use crate::{Program, Server, ServerOptions, eventually, ports};
-use anyhow::{Context, Result, bail};
+use crate::{Program, Server, ServerOptions, TIMEOUT, eventually, holdfast_command, ports, retry};
+use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// The name in tables, and the directives, of each topology.
 pub const TOPOLOGIES: [(&str, &str); 2] = [("replica set", ""), ("cluster", "cluster-enabled yes")];
+/// The directives of a cluster of four servers.
+pub const TWO_SHARDS: &str = "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1";
 /// From a client port to its `proxy-port`.
 pub const PROXY_OFFSET: u16 = 500;
 /// The password of the default user.
@@ -204,6 +208,39 @@ pub fn check_settled(info: &str) -> Result<()> {
     check_field(info, "deployment_ready", "1")
         .and_then(|()| check_field(info, "deployment_state", "ok"))
         .with_context(|| info.to_string())
+}
+
+/// Sends a line to a port, with the password.
+pub fn query(port: u16, line: &str) -> Result<String> {
+    let mut connection = Connection::open(port)?;
+    connection.ask(&format!("AUTH {PASSWORD}"))?;
+    let reply = connection.show(line)?;
+    ensure!(!reply.starts_with('-'), "{reply}");
+    Ok(reply)
+}
+
+/// Repeats a line until its reply has this text. A busy machine may cause a failover at any time.
+#[track_caller]
+pub fn expect(port: u16, line: &str, text: &str) {
+    retry(&format!("'{text}' in the reply to {line}"), TIMEOUT, || {
+        let reply = query(port, line)?;
+        ensure!(reply.contains(text), "{reply}");
+        Ok(())
+    });
+}
+
+/// A connection that has sent the password.
+pub fn connect(port: u16) -> Client {
+    let mut client = Client::connect(port);
+    client.ok(&format!("AUTH {PASSWORD}"));
+    client
+}
+
+/// A subcommand of `holdfast` that has the password.
+pub fn tool(words: &[&str]) -> Command {
+    let mut command = holdfast_command(words);
+    command.env("REDISCLI_AUTH", PASSWORD);
+    command
 }
 
 fn info(server: &Server) -> Result<String> {

@@ -3,7 +3,7 @@
 use crate::process::{Process, read_log};
 use crate::wait::{or_panic, wait_until};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -65,4 +65,13 @@ impl TestDir {
     pub(crate) fn log_path(&self) -> PathBuf {
         self.path("output.log")
     }
+}
+
+/// The files below a directory, in the order of their paths.
+pub fn files(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut all: Vec<_> =
+        entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect();
+    all.sort();
+    all
 }

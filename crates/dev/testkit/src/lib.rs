@@ -42,7 +42,7 @@ pub use certificates::Certificates;
 pub use cluster_client::ClusterClient;
 pub use consistency_check::{CheckReport, ConsistencyCheck};
 pub use deployment::Deployment;
-pub use dir::TestDir;
+pub use dir::{TestDir, files};
 pub use outcome::Outcome;
 pub use process::{Daemon, Process, checked_output, run_checked, run_with_input};
 pub use program::{Program, holdfast, holdfast_command, set_holdfast};

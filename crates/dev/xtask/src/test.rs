@@ -74,9 +74,12 @@ pub(crate) fn run() -> Result<()> {
     prerequisites::check()?;
     let output = tree::target_dir().join("simulation.txt");
     let file = File::create(&output).with_context(|| output.display().to_string())?;
-    let (mut steps, mut simulations) = (steps()?, simulations(&file)?);
+    let mut steps = checks_and_build()?;
+    let preparations = steps.len();
+    steps.extend(tests()?);
+    let mut simulations = simulations(&file)?;
     let names: Vec<&str> = steps.iter().map(|step| step.name).collect();
-    println!("steps: {}; simulations run concurrently with the last four", names.join(", "));
+    println!("steps: {}; simulations run concurrently after the build", names.join(", "));
     let start = Instant::now();
     let (count, stop) = (steps.len(), AtomicBool::new(false));
     let mut run = |(index, step): (usize, &mut Step)| {
@@ -84,7 +87,7 @@ pub(crate) fn run() -> Result<()> {
         step.run(&stop)
     };
     let mut steps = steps.iter_mut().enumerate();
-    steps.by_ref().take(count - 4).try_for_each(&mut run)?;
+    steps.by_ref().take(preparations).try_for_each(&mut run)?;
     thread::scope(|scope| {
         // The first side to fail cancels the other.
         let beside = scope.spawn(|| {
@@ -131,11 +134,9 @@ fn built(name: &str) -> PathBuf {
     tree::target_dir().join("debug").join(name)
 }
 
-fn steps() -> Result<Vec<Step>> {
-    const RUNBOOKS: &str = "test --workspace --test runbooks";
+/// The steps that compile. The disk I/O of a compiler would stall the servers of the tests.
+fn checks_and_build() -> Result<Vec<Step>> {
     let (xtask, root) = (std::env::current_exe()?, tree::root());
-    let mut conformance = Step::new("conformance", 30, &xtask, "conformance --fast --jobs 4");
-    conformance.command.arg("--ours").arg(built("holdfast"));
     // The fuzz targets are a separate workspace. With the same lock file and target directory,
     // Cargo reuses the compiled dependencies.
     fs::copy(root.join("Cargo.lock"), root.join("fuzz/Cargo.lock")).context("fuzz/Cargo.lock")?;
@@ -151,10 +152,19 @@ fn steps() -> Result<Vec<Step>> {
             .env("CARGO_TARGET_DIR", tree::target_dir()),
         Step::cargo("rustdoc", 20, "doc --no-deps --workspace --document-private-items")
             .env("RUSTDOCFLAGS", "-D warnings"),
+        Step::cargo("build", 30, "build --workspace --bin=sim --tests --test *"),
+    ])
+}
+
+fn tests() -> Result<Vec<Step>> {
+    const RUNBOOKS: &str = "test --workspace --test runbooks";
+    let xtask = std::env::current_exe()?;
+    let mut conformance = Step::new("conformance", 30, xtask, "conformance --fast --jobs 4");
+    conformance.command.arg("--ours").arg(built("holdfast"));
+    Ok(vec![
         // Cargo stops at the first target that fails, so the log ends with the failure's output.
-        Step::cargo("cargo test", 45, "test --workspace"),
-        // Builds before the steps below, because the disk I/O of compiling stalls their clusters.
-        Step::cargo("build", 20, "build --workspace --bin=sim --test=peers --test=runbooks"),
+        Step::cargo("cargo test", 30, "test --workspace"),
+        Step::cargo("operations", 30, "test --workspace --test operations"),
         Step::cargo("peers", 30, "test --workspace --test peers -- --skip browser::"),
         // Beside the other tests, Chromium gets too little CPU time.
         Step::cargo("browser", 10, "test --workspace --test peers -- browser::"),

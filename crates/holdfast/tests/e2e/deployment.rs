@@ -1,68 +1,14 @@
 //! The `deployment-*` directives: founding, repair, scaling, adoption and bad input.
 
-mod backup;
-mod bad_disks;
-mod cluster_bus;
-mod declarations;
-mod defaults;
-mod exactly_once;
-mod functions;
-mod identity;
-mod lost_majority;
-mod maintenance;
-mod mistakes;
-mod one_server;
-mod runaway_scripts;
-mod settings;
-mod standalone_proxy;
-mod subscribers;
-mod tunnels;
-mod user_files;
-
 use crate::support::cluster::{Up, stop_check};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use rustix::process::Signal;
-use std::process::Command;
 use testkit::client::Client;
 use testkit::connection::Connection;
-use testkit::deployment::{PASSWORD, PROXY_OFFSET, peers};
-use testkit::{Deployment, Outcome, Process, Server, TIMEOUT, TestDir};
-use testkit::{holdfast_command, retry, wait_until};
-
-/// The directives of a cluster of four servers.
-const TWO_SHARDS: &str = "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1";
-
-/// Sends a line to a port, with the password.
-fn query(port: u16, line: &str) -> Result<String> {
-    let mut connection = Connection::open(port)?;
-    connection.ask(&format!("AUTH {PASSWORD}"))?;
-    let reply = connection.show(line)?;
-    ensure!(!reply.starts_with('-'), "{reply}");
-    Ok(reply)
-}
-
-/// Repeats a line until its reply has this text. A busy machine may cause a failover at any time.
-#[track_caller]
-fn expect(port: u16, line: &str, text: &str) {
-    retry(&format!("'{text}' in the reply to {line}"), TIMEOUT, || {
-        let reply = query(port, line)?;
-        ensure!(reply.contains(text), "{reply}");
-        Ok(())
-    });
-}
-
-/// A connection that has sent the password.
-fn connect(port: u16) -> Client {
-    let mut client = Client::connect(port);
-    client.ok(&format!("AUTH {PASSWORD}"));
-    client
-}
-
-fn tool(words: &[&str]) -> Command {
-    let mut command = holdfast_command(words);
-    command.env("REDISCLI_AUTH", PASSWORD);
-    command
-}
+use testkit::deployment::{PASSWORD, PROXY_OFFSET, TWO_SHARDS};
+use testkit::deployment::{connect, expect, peers, query, tool};
+use testkit::wait_until;
+use testkit::{Deployment, Outcome, Process, Server, TestDir};
 
 /// Waits until the first server's log and `doctor` have this message. It must not have joined.
 #[track_caller]

@@ -1,10 +1,10 @@
 //! Other users of the host cannot read the files that have data.
 
-use crate::backup::files;
 use crate::support::backup::at;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
+use testkit::files;
 use testkit::{Outcome, Program, ServerOptions, TestDir, holdfast};
 
 /// Runs the following words with a umask that removes no permission.

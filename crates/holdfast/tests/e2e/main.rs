@@ -1,4 +1,6 @@
 //! End-to-end tests with real processes, sockets and files, and no program but Holdfast.
+//!
+//! Each takes a few seconds at most. The long scenarios are in `operations`.
 
 mod acl;
 mod acl_deployments;
@@ -7,9 +9,6 @@ mod admin;
 mod admission;
 mod aof;
 mod aof_replay;
-mod atomic_migration;
-mod backup;
-mod backup_log;
 mod bad_bus;
 mod bad_input;
 mod basics;
@@ -42,12 +41,10 @@ mod io_threads;
 mod large_values;
 mod late_keys;
 mod local;
-mod lossless_tools;
 mod manual;
 mod many_clients;
 mod memory;
 mod metrics;
-mod mirror;
 mod mock;
 mod newer_primary;
 mod os_environment;
@@ -70,12 +67,12 @@ mod shared_directory;
 mod slow_consumers;
 mod slow_scripts;
 mod streams;
+#[expect(dead_code, reason = "the peer tests use all fixtures")]
 #[path = "../support/mod.rs"]
 mod support;
 mod tls;
 mod tls_names;
 mod tls_proxy;
-mod tools;
 mod transactions;
 mod up;
 mod up_sentinel;

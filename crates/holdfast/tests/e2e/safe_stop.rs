@@ -29,7 +29,7 @@ fn stop_while_another_is_down(role: &str, keeps_directory: bool) {
 
     if !keeps_directory {
         let config = servers[2].config_file();
-        let files = crate::backup::files(config.parent().expect("a directory"));
+        let files = testkit::files(config.parent().expect("a directory"));
         for file in files.iter().filter(|file| **file != config) {
             std::fs::remove_file(file).expect("a file");
         }
