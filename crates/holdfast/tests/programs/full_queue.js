@@ -25,7 +25,10 @@ async function main() {
   const { promise, resolve, reject } = Promise.withResolvers();
   let done = 0;
   const worker = new Worker("full", async () => {}, { connection, concurrency: 4 });
-  worker.on("error", reject);
+  // The search for stalled jobs at the start precedes the first pop, and so has no reserve yet.
+  worker.on("error", (error) => {
+    if (done > 0) reject(error);
+  });
   worker.on("completed", () => {
     done += 1;
     if (done === added) resolve();

@@ -1,6 +1,7 @@
-//! The reads that run on another thread, and the clients that wait for them.
+//! The reads that run in the background, and the clients that wait for them.
 //!
-//! One read runs at a time, so that only one reply is being built.
+//! One read runs on another thread at a time, and one KEYS command in steps on this thread, so that
+//! few replies are being built.
 //! See docs/internals/long-requests.md.
 
 use crate::delayed_request::DelayedRequest;
@@ -30,6 +31,11 @@ pub(crate) struct LongReads {
     running: Option<Running>,
     /// The job of a client that has left stays here, because dropping its keys can be slow.
     queued: VecDeque<(Option<LongRead>, FrozenRead)>,
+    /// The KEYS command that the keyspace is listing for, unless its client has left.
+    listing: Option<LongRead>,
+    is_listing: bool,
+    /// The KEYS commands behind it, which have not taken effect yet.
+    queued_listings: VecDeque<DelayedRequest>,
     /// `long_reads`.
     count: u64,
 }
@@ -73,7 +79,11 @@ impl LongReads {
 
     /// Gives up a client's read, and returns its request.
     pub(crate) fn take(&mut self, conn: ConnId) -> Option<DelayedRequest> {
+        if let Some(index) = self.queued_listings.iter().position(|own| own.conn == conn) {
+            return self.queued_listings.remove(index);
+        }
         let running = self.running.iter_mut().map(|running| &mut running.read);
+        let running = running.chain([&mut self.listing]);
         let mut reads = running.chain(self.queued.iter_mut().map(|(read, _)| read));
         Some(reads.find_map(|read| read.take_if(|read| read.request.conn == conn))?.request)
     }
@@ -88,7 +98,7 @@ impl LongReads {
         self.queued.iter().flat_map(|(read, _)| read).map(|read| read.cost.reply_bytes as u64).sum()
     }
 
-    /// How many reads have been started on the other thread.
+    /// How many reads have been started in the background.
     pub(crate) fn count(&self) -> u64 {
         self.count
     }
@@ -96,5 +106,39 @@ impl LongReads {
     /// Resets that count, for CONFIG RESETSTAT.
     pub(crate) fn reset_count(&mut self) {
         self.count = 0;
+    }
+}
+
+/// KEYS.
+impl LongReads {
+    #[inline]
+    pub(crate) fn is_listing(&self) -> bool {
+        self.is_listing
+    }
+
+    pub(crate) fn begin_listing(&mut self, read: LongRead) {
+        self.count += 1;
+        self.listing = Some(read);
+        self.is_listing = true;
+    }
+
+    /// Whether the client of the running listing still waits.
+    pub(crate) fn is_listing_awaited(&self) -> bool {
+        self.listing.is_some()
+    }
+
+    pub(crate) fn end_listing(&mut self) -> Option<LongRead> {
+        self.is_listing = false;
+        self.listing.take()
+    }
+
+    pub(crate) fn queue_listing(&mut self, request: DelayedRequest) {
+        self.queued_listings.push_back(request);
+    }
+
+    /// Takes the next KEYS command, if it can run.
+    #[inline]
+    pub(crate) fn next_listing(&mut self) -> Option<DelayedRequest> {
+        self.queued_listings.pop_front_if(|_| !self.is_listing)
     }
 }

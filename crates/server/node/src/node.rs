@@ -413,6 +413,7 @@ impl Node {
             self.serve_waiters(now, out);
         }
         self.advance_listing(units, now, out);
+        self.advance_key_listing(units, now, out);
         if let Some(clustering) = &mut self.clustering {
             clustering.check_lease(self.turn_began, now.mono, out);
             self.advance_slot_migration(units, now, out);

@@ -37,7 +37,7 @@ mod zset;
 
 pub use args::Args;
 pub use block::{Block, WakeCondition};
-pub use cost::{Cost, Estimator, estimator};
+pub use cost::{Cost, Estimator, Method, estimator};
 pub use hash::import_hash;
 pub use object::encoding_name;
 
@@ -415,7 +415,7 @@ fn note_expired(
 }
 
 #[inline]
-fn is_expired(entry: EntryRef<'_>, now: u64, rule: Expired) -> bool {
+pub(crate) fn is_expired(entry: EntryRef<'_>, now: u64, rule: Expired) -> bool {
     entry.is_expired(now) && rule != Expired::Ignore
 }
 

@@ -18,7 +18,7 @@ use wire::reply::{Protocol, Reply};
 /// The start of a reply that is copied to the client's buffer. The rest is shared.
 const HEAD_BYTES: usize = 16 << 10;
 /// The rest is divided into parts of this size, each of which is freed when it has been sent.
-const PART_BYTES: usize = 1 << 20;
+pub(crate) const PART_BYTES: usize = 1 << 20;
 
 /// A request with everything that its handler needs.
 pub struct FrozenRead {

@@ -1,5 +1,6 @@
 //! The keyspace: databases, their hash tables, and the incremental snapshot traversal.
 
+mod listing;
 mod slotted;
 mod undo;
 
@@ -401,6 +402,7 @@ impl Keyspace {
 
     /// Swaps two databases. `now` decides which watched keys have expired.
     pub fn swap(&mut self, a: u32, b: u32, now: u64) {
+        self.complete_listing();
         self.touch_swapped(a, b, now);
         if let Some(log) = self.snapshot.recording_undo_log() {
             log.save_tables(Step::Swap(a, b));
@@ -425,6 +427,7 @@ impl Keyspace {
     /// Empties a database. The tables go to the snapshot if it still needs them, else to
     /// [`Keyspace::take_discarded`].
     pub fn clear(&mut self, db: u32) {
+        self.complete_listing();
         self.touch_all(db, None);
         self.migration.flushes += 1;
         let slotted = matches!(self.databases[db as usize], Database::Slotted(_));
@@ -478,6 +481,7 @@ impl Keyspace {
 
     /// Empties a slot.
     pub fn clear_slot(&mut self, db_slot: DbSlot) {
+        self.complete_listing();
         self.touch_all(db_slot.db(), Some(db_slot.slot()));
         if let Database::Slotted(slots) = &mut self.databases[db_slot.db() as usize]
             && let Some(table) = slots.changing(db_slot.slot()).take()

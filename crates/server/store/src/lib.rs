@@ -21,6 +21,7 @@ pub mod geo;
 pub mod hash;
 pub mod hyperloglog;
 pub mod intset;
+pub mod key_listing;
 pub mod keyspace;
 pub mod lazy_free;
 pub mod list;

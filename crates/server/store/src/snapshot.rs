@@ -5,6 +5,7 @@
 //! RDB. Large values are shared copy-on-write.
 
 use crate::cow_accounting::CowAccounting;
+use crate::key_listing::KeyListing;
 use crate::lazy_free::LazyFreeQueue;
 use crate::table::EntryRef;
 use crate::undo_log::UndoLog;
@@ -34,7 +35,8 @@ pub struct Snapshot {
     undo_log: UndoLog,
     /// Whether changes go into `undo_log`.
     records_undo: bool,
-    /// Whether writes must be reported: for a snapshot, for WATCH or for the undo log.
+    listing: Option<Box<KeyListing>>,
+    /// Whether writes must be reported: for a snapshot, WATCH, the undo log or a listing.
     observes_writes: bool,
 }
 
@@ -85,7 +87,7 @@ impl Snapshot {
         self.running
     }
 
-    /// Whether a snapshot, WATCH or the undo log needs to observe writes.
+    /// Whether a snapshot, WATCH, the undo log or a listing needs to observe writes.
     #[inline]
     pub(crate) fn observes_writes(&self) -> bool {
         self.observes_writes
@@ -118,8 +120,23 @@ impl Snapshot {
         self.update_observers();
     }
 
+    #[inline]
+    pub(crate) fn listing(&mut self) -> Option<&mut KeyListing> {
+        self.listing.as_deref_mut()
+    }
+
+    pub(crate) fn replace_listing(
+        &mut self,
+        listing: Option<Box<KeyListing>>,
+    ) -> Option<Box<KeyListing>> {
+        let previous = std::mem::replace(&mut self.listing, listing);
+        self.update_observers();
+        previous
+    }
+
     fn update_observers(&mut self) {
-        self.observes_writes = self.running || self.records_undo || !self.watched.is_empty();
+        self.observes_writes =
+            self.running || self.records_undo || !self.watched.is_empty() || self.listing.is_some();
     }
 
     /// Returns the number of captured entries.

@@ -365,18 +365,41 @@ impl Table {
         let mut slot = 0;
         while let Some(&segment) = self.directory.get(slot) {
             slot += 1 << (self.depth - segment.depth());
-            let buckets = (0..1 << self.bits).map(|index| self.bucket(segment, index));
-            let mut ahead = buckets.clone();
-            let fetch =
-                |bucket: &Bucket| bucket.occupied().for_each(|lane| prefetch(bucket.address(lane)));
-            ahead.by_ref().take(PREFETCH_BUCKETS).for_each(fetch);
-            for bucket in buckets {
-                if let Some(later) = ahead.next() {
-                    fetch(later);
-                }
-                let entries = bucket.occupied().filter_map(|lane| bucket.entry(lane));
-                entries.map(EntryRef::new).for_each(&mut visit);
+            self.visit_segment(segment, &mut visit);
+        }
+    }
+
+    /// Visits the entries whose hashes are between `from` and [`Table::segment_end`].
+    pub(crate) fn each_in_segment<'t>(&'t self, from: u64, mut visit: impl FnMut(EntryRef<'t>)) {
+        let Some(segment) = (!self.is_empty()).then(|| self.segment(from)) else { return };
+        // Otherwise two segments have merged since the caller got `from`.
+        let is_whole = from << segment.depth() == 0;
+        self.visit_segment(segment, |entry| {
+            if is_whole || self.hasher.hash(entry.key()).0 >= from {
+                visit(entry);
             }
+        });
+    }
+
+    /// The first hash after the segment of this one, unless that is the last segment.
+    pub(crate) fn segment_end(&self, hash: u64) -> Option<u64> {
+        let depth = if self.is_empty() { 0 } else { self.segment(hash).depth() };
+        (hash | u64::MAX >> depth).checked_add(1)
+    }
+
+    #[inline]
+    fn visit_segment<'t>(&'t self, segment: Segment, mut visit: impl FnMut(EntryRef<'t>)) {
+        let buckets = (0..1 << self.bits).map(|index| self.bucket(segment, index));
+        let mut ahead = buckets.clone();
+        let fetch =
+            |bucket: &Bucket| bucket.occupied().for_each(|lane| prefetch(bucket.address(lane)));
+        ahead.by_ref().take(PREFETCH_BUCKETS).for_each(fetch);
+        for bucket in buckets {
+            if let Some(later) = ahead.next() {
+                fetch(later);
+            }
+            let entries = bucket.occupied().filter_map(|lane| bucket.entry(lane));
+            entries.map(EntryRef::new).for_each(&mut visit);
         }
     }
 

@@ -25,7 +25,7 @@ pub(crate) struct CommandDispatch {
     pub(crate) demands: u32,
     /// Its handler, if it works on data.
     pub(crate) handler: Option<Handler>,
-    /// Predicts its cost, if it is a read that can be long.
+    /// Predicts its cost, if that can be far above the size of the request.
     pub(crate) estimator: Option<Estimator>,
     /// Its running time is bounded by the size of the request.
     pub(crate) brief: bool,

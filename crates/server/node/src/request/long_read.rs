@@ -1,5 +1,5 @@
-//! Reads of many elements: refuses those that cannot fit in memory, and runs the others on another
-//! thread. See docs/internals/long-requests.md.
+//! Commands on many elements: refuses those that cannot fit in memory, and runs the reads in the
+//! background. See docs/internals/long-requests.md.
 
 use super::{Call, RequestContext};
 use crate::long_reads::LongRead;
@@ -7,8 +7,9 @@ use crate::memory::Memory;
 use crate::node::Node;
 use machine::{Action, AnyMessage, Now, Out, Splice};
 use session::{Awaited, Session};
-use store::command::{Estimator, Handler};
+use store::command::{Estimator, Handler, Method};
 use store::frozen_read::{FrozenRead, SplicedReply};
+use store::key_listing::KeyListing;
 use store::keyspace::DbSlot;
 use wire::command::Command;
 use wire::reply::Reply;
@@ -16,6 +17,12 @@ use wire::reply::Reply;
 /// A read of this many elements or bytes takes about a millisecond.
 const LONG_ELEMENTS: usize = 20_000;
 const LONG_BYTES: u64 = 4 << 20;
+/// The keys that KEYS visits in one unit of background work, and its share of the time under load.
+const KEYS_PER_UNIT: usize = 512;
+const LISTING_PERCENT: u8 = 50;
+
+const LISTING_TOO_LARGE: &[u8] =
+    b"-OOM The reply to KEYS would exhaust the server's memory. Use SCAN\r\n";
 
 impl Node {
     /// Starts or refuses a long read. Returns false if the handler has to run at once.
@@ -36,26 +43,71 @@ impl Node {
         }
         if let Some(free) = self.free_memory(cx.out).filter(|free| bytes > LONG_BYTES.max(*free)) {
             let error = format!(
-                "OOM This command needs about {} MB of memory, and the server has {} MB left. Read \
-                 the key in parts, with a range or a SCAN command",
+                "OOM This command needs about {} MB of memory, and the server has {} MB left. \
+                 Process the key in parts, with a range or a SCAN command",
                 bytes >> 20,
                 free >> 20,
             );
             Reply::new(cx.buffer, session.protocol).error(&error);
             return true;
         }
-        if !self.may_defer_reply(session) {
+        if cost.method == Method::Inline || !self.may_defer_reply(session) {
             return false;
         }
-        let mut data = self.data.at(db_slot, cx.now, cx.stamp, &self.config.memory.thresholds);
-        let frozen = FrozenRead::new(&mut data, (spec, handler), &call.request, session.protocol);
+        let request = self.keep(spec, session, call, Awaited::LongRead);
+        if cost.method == Method::KeyListing && self.long_reads.is_listing() {
+            self.long_reads.queue_listing(request);
+            return true;
+        }
         if let Some(held) = self.member.held_mut() {
-            // The reply has to show that the lease was valid when the keys were frozen.
+            // The reply has to show that the lease was valid when the read took effect.
             held.await_commit(false, session);
         }
-        let request = self.keep(spec, session, call, Awaited::LongRead);
-        self.long_reads.add(LongRead { request, ticks: cx.ticks, cost }, frozen, cx.out);
+        let read = LongRead { request, ticks: cx.ticks, cost };
+        let mut data = self.data.at(db_slot, cx.now, cx.stamp, &self.config.memory.thresholds);
+        if cost.method == Method::KeyListing {
+            let pattern = call.request.args[1];
+            let listing =
+                KeyListing::new(data.keyspace, session.db, pattern, data.now, data.expired);
+            data.keyspace.begin_listing(listing);
+            self.long_reads.begin_listing(read);
+            cx.out.more_work(LISTING_PERCENT);
+        } else {
+            let frozen =
+                FrozenRead::new(&mut data, (spec, handler), &call.request, session.protocol);
+            self.long_reads.add(read, frozen, cx.out);
+        }
         true
+    }
+
+    /// Continues the running KEYS command, and starts the next one after it.
+    #[inline]
+    pub(crate) fn advance_key_listing(&mut self, units: u32, now: Now, out: &mut Out) {
+        if self.long_reads.is_listing() {
+            self.list_keys(units as usize * KEYS_PER_UNIT, now, out);
+        }
+        while let Some(request) = self.long_reads.next_listing() {
+            self.run_held(&request, Awaited::LongRead, now, out);
+        }
+    }
+
+    #[cold]
+    fn list_keys(&mut self, keys: usize, now: Now, out: &mut Out) {
+        let is_complete = self.data.keyspace.advance_listing(keys);
+        let is_wanted = self.long_reads.is_listing_awaited() && self.free_memory(out) != Some(0);
+        if !is_complete && is_wanted {
+            return out.more_work(LISTING_PERCENT);
+        }
+        let listing = self.data.keyspace.take_listing().filter(|_| is_complete);
+        let refusal = || SplicedReply { head: LISTING_TOO_LARGE.into(), parts: Vec::new() };
+        if let Some(read) = self.long_reads.end_listing() {
+            self.send_long_reply(
+                &read,
+                listing.map_or_else(refusal, KeyListing::into_reply),
+                now,
+                out,
+            );
+        }
     }
 
     /// The memory that a further reply may take, if the server knows its limit.
@@ -75,11 +127,16 @@ impl Node {
         session.transaction.running.is_none() && !is_tracking && !is_stuck
     }
 
-    /// Sends the reply of the read that has ended, and resumes its client.
+    /// Takes the result of the read on the other thread.
     pub(crate) fn finish_long_read(&mut self, result: AnyMessage, now: Now, out: &mut Out) {
-        let Some((read, SplicedReply { head, parts })) = self.long_reads.finish(result, out) else {
-            return;
-        };
+        if let Some((read, reply)) = self.long_reads.finish(result, out) {
+            self.send_long_reply(&read, reply, now, out);
+        }
+    }
+
+    /// Sends the reply of a read that has ended, and resumes its client.
+    fn send_long_reply(&mut self, read: &LongRead, reply: SplicedReply, now: Now, out: &mut Out) {
+        let SplicedReply { head, parts } = reply;
         let conn = read.request.conn;
         let Some(mut session) = self.sessions.take(conn) else { return };
         if session.closing {

@@ -128,3 +128,53 @@ fn a_reply_that_cannot_fit_is_refused_before_it_is_built() {
     assert!(transaction_reply(&mut d, "LRANGE l 0 -1").starts_with(error));
     assert_eq!(d.ask(0, "LRANGE l 0 499").len(), 500 * 10_001 - 1);
 }
+
+/// A server with [`LEN`] keys.
+fn with_many_keys() -> Deployment {
+    let mut d = Deployment::new(1, 1);
+    let script = format!("for i = 1, {LEN} do redis.call('set', 'key:' .. i, i) end");
+    assert_eq!(d.ask_words(0, &[b"EVAL", script.as_bytes(), b"0"]), "(null)");
+    d
+}
+
+#[test]
+fn keys_commands_run_in_the_background_one_after_the_other() {
+    let mut d = with_many_keys();
+    let [first, second, writer] = [(); 3].map(|()| d.sent(0, "PING"));
+    d.world.pause(d.machines[0]);
+    first.borrow_mut().outgoing.push_back(["KEYS *:?", "EXISTS key:1"].map(line).concat());
+    for (client, command) in [(&second, "KEYS *:?"), (&writer, "RENAME key:1 key:x")] {
+        d.world.run_for(Span::millis(10));
+        say(client, command);
+    }
+    d.world.run_for(Span::millis(10));
+    d.world.resume(d.machines[0]);
+    d.world.run_for(Span::secs(1));
+    let [first, second] = [first, second].map(|client| replies(&client));
+    let last_letters = |keys: &str| {
+        let mut letters = Vec::from_iter(keys.split(' ').flat_map(|key| key.chars().last()));
+        letters.sort_unstable();
+        String::from_iter(letters)
+    };
+    assert_eq!([last_letters(&first[1]), last_letters(&second[1])], ["123456789", "23456789x"]);
+    assert_eq!(first[2], ":0");
+    assert_eq!(d.count(0, "long_reads"), 2);
+    assert!(d.info(0, "cmdstat_keys").starts_with("calls=2,"));
+}
+
+#[test]
+fn the_keys_command_of_a_client_that_has_left_makes_room_for_the_next() {
+    let mut d = with_many_keys();
+    let [leaving, staying, killer] = [(); 3].map(|()| d.sent(0, "CLIENT ID"));
+    d.world.pause(d.machines[0]);
+    let kill = format!("CLIENT KILL ID {}", &replies(&leaving)[0][1..]);
+    for (client, command) in [(&leaving, "KEYS *"), (&staying, "KEYS k?y:7777"), (&killer, &kill)]
+    {
+        say(client, command);
+        d.world.run_for(Span::millis(10));
+    }
+    d.world.resume(d.machines[0]);
+    d.world.run_for(Span::secs(1));
+    assert!(replies(&leaving).is_empty());
+    assert_eq!(replies(&staying)[1], "key:7777");
+}

@@ -1,7 +1,4 @@
-//! Predicts the cost of the reads whose work grows with the size of their keys.
-//!
-//! Each command listed here reads only the keys among its arguments, and changes nothing. So it can
-//! also run as a [`FrozenRead`](crate::frozen_read::FrozenRead).
+//! Predicts the cost of the commands whose work grows with the size of their keys.
 
 use super::args::clip;
 use super::sampling::REPEATED_MAX;
@@ -33,6 +30,20 @@ pub struct Cost {
     pub reply_bytes: usize,
     /// The memory that it needs to compute the reply.
     pub work_bytes: usize,
+    /// How it can run if it is long.
+    pub method: Method,
+}
+
+/// How a long command runs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Method {
+    /// As a [`FrozenRead`](crate::frozen_read::FrozenRead): it reads only the keys among its
+    /// arguments, and changes nothing.
+    FrozenRead,
+    /// As a [`KeyListing`](crate::key_listing::KeyListing).
+    KeyListing,
+    /// Like any other command, so that the other clients wait.
+    Inline,
 }
 
 impl Cost {
@@ -42,7 +53,12 @@ impl Cost {
     }
 
     fn of_unknown_result(elements: usize) -> Self {
-        Cost { elements, reply_bytes: 0, work_bytes: 0 }
+        Cost { elements, reply_bytes: 0, work_bytes: 0, method: Method::FrozenRead }
+    }
+
+    /// The cost of storing the result in a key instead of replying with it.
+    fn stored(self) -> Self {
+        Cost { reply_bytes: 0, method: Method::Inline, ..self }
     }
 }
 
@@ -69,6 +85,8 @@ pub fn estimator(id: CommandId) -> Option<Estimator> {
         Id::Sdiff | Id::Sdiffcard | Id::Zdiff => difference,
         Id::Sort | Id::SortRo => sorted,
         Id::Lcs => subsequence,
+        Id::Keys => listing,
+        Id::Sunionstore | Id::Zunionstore => |data, request| Some(union(data, request)?.stored()),
         _ => return None,
     })
 }
@@ -107,7 +125,7 @@ impl Size {
     /// The cost of replying with this many average elements.
     fn of_part(self, elements: usize) -> Cost {
         let average = self.bytes / self.len.max(1) + FRAMING_BYTES;
-        Cost { elements, reply_bytes: elements.saturating_mul(average), work_bytes: 0 }
+        Cost { reply_bytes: elements.saturating_mul(average), ..Cost::of_unknown_result(elements) }
     }
 
     /// The cost of replying with all fields of a hash, whose values may take most of its size.
@@ -128,10 +146,12 @@ fn large_key<'d>(data: &'d Data<'_>, request: &Request<'_>) -> Option<View<'d>> 
     })
 }
 
-/// The size of each key of a request. A missing key is empty.
+/// The size of each key that a request reads. A missing key is empty.
 fn sizes(data: &Data<'_>, request: &Request<'_>) -> impl Iterator<Item = Size> {
     let spec = command::lookup(request.arg(0));
     let keys = spec.into_iter().flat_map(|spec| command::key_positions(spec, request.args));
+    let has_destination = spec.is_some_and(|spec| spec.flags.has(command::flag::WRITE));
+    let keys = keys.filter(move |key| !(has_destination && key.index == 1));
     keys.map(|key| data.get(request.arg(key.index)).map_or_default(|entry| Size::of(entry.view())))
 }
 
@@ -187,7 +207,14 @@ fn difference(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
 fn sorted(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
     let size = Size::of(large_key(data, request)?);
     let work_bytes = size.bytes + size.len * SORT_ELEMENT_BYTES;
-    sort::sorts_only_its_key(request).then(|| Cost { work_bytes, ..size.of_part(size.len) })
+    let cost = Cost { work_bytes, ..size.of_part(size.len) };
+    Some(if sort::sorts_only_its_key(request) { cost } else { cost.stored() })
+}
+
+fn listing(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let keys = data.keyspace.len(data.db_slot.db());
+    let cost = Cost { method: Method::KeyListing, ..Cost::of_unknown_result(keys) };
+    (!wire::glob::is_literal(request.arg(1))).then_some(cost)
 }
 
 fn subsequence(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {

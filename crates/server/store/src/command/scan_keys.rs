@@ -2,6 +2,8 @@
 
 use super::args::{is, split_sign, text};
 use super::{Args, Context, Expired, Handler, Request};
+use crate::frozen_read::SplicedReply;
+use crate::key_listing::KeyListing;
 use crate::keyspace::DbSlot;
 use crate::pack::Element;
 use crate::table::EntryRef;
@@ -41,27 +43,24 @@ impl Found {
 fn keys(cx: &mut Context<'_>, request: &Request<'_>) {
     let (pattern, db) = (request.arg(1), cx.data.db_slot.db());
     let (now, rule) = (cx.data.now, cx.data.expired);
-    let hidden = |entry: EntryRef<'_>| super::is_expired(entry, now, rule);
     let keyspace = &*cx.data.keyspace;
-    let mut found = Found::default();
     if glob::is_literal(pattern) {
         let slot = if keyspace.is_slotted() { wire::slot::slot(pattern) } else { 0 };
         let table = keyspace.table(DbSlot::new(db, slot)).filter(|_| keyspace.is_listed(slot));
         let entry = table.and_then(|table| table.get(keyspace.hash(pattern), pattern));
-        if entry.is_some_and(|entry| !hidden(entry)) {
+        let mut found = Found::default();
+        if entry.is_some_and(|entry| !super::is_expired(entry, now, rule)) {
             found.add(pattern);
         }
         return found.reply(&mut cx.reply);
     }
-    let every = pattern == b"*";
-    for (_, table) in keyspace.tables(db).filter(|(at, _)| keyspace.is_listed(at.slot())) {
-        table.each(|entry| {
-            if (every || glob::matches(pattern, entry.key())) && !hidden(entry) {
-                found.add(entry.key());
-            }
-        });
+    let mut listing = KeyListing::new(keyspace, db, pattern, now, rule);
+    listing.advance(keyspace, usize::MAX);
+    let SplicedReply { head, parts } = listing.into_reply();
+    cx.reply.raw(&head);
+    for part in parts {
+        cx.reply.raw(&part.bytes);
     }
-    found.reply(&mut cx.reply);
 }
 
 fn randomkey(cx: &mut Context<'_>, _request: &Request<'_>) {

@@ -137,6 +137,7 @@ impl<'t, 'k> Edit<'t, 'k> {
         let hash = self.hash.0;
         if self.snapshot.observes_writes() {
             self.touch_watched_key();
+            self.report_to_listing();
             self.save_for_undo();
         }
         loop {
@@ -171,11 +172,12 @@ impl<'t, 'k> Edit<'t, 'k> {
         }
     }
 
-    /// Notifies WATCH, the snapshot and the undo log before the entry changes.
+    /// Notifies WATCH, a listing, the snapshot and the undo log before the entry changes.
     #[inline]
     fn capture(&mut self, position: EntryPosition) {
         if self.snapshot.observes_writes() {
             self.touch_watched_key();
+            self.report_to_listing();
             self.capture_bucket(position);
             self.save_for_undo();
         }
@@ -186,6 +188,7 @@ impl<'t, 'k> Edit<'t, 'k> {
     fn capture_part(&mut self, position: EntryPosition, before: impl FnOnce() -> Before) {
         if self.snapshot.observes_writes() {
             self.touch_watched_key();
+            self.report_to_listing();
             self.capture_bucket(position);
             if let Some(log) = self.snapshot.recording_undo_log() {
                 let name = (self.table.database, self.hash, self.key);
@@ -207,6 +210,14 @@ impl<'t, 'k> Edit<'t, 'k> {
         if let Some(log) = self.snapshot.recording_undo_log() {
             let entry = self.position.map(|position| EntryRef::new(position.entry()));
             log.save_key(self.table.database, self.hash, self.key, entry);
+        }
+    }
+
+    #[inline]
+    fn report_to_listing(&mut self) {
+        if let Some(listing) = self.snapshot.listing() {
+            let entry = self.position.map(|position| EntryRef::new(position.entry()));
+            listing.on_change(self.table.database, self.hash, self.key, entry);
         }
     }
 

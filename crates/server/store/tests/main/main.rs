@@ -11,6 +11,7 @@ mod field_expiry;
 mod geo;
 mod hash;
 mod hyperloglog;
+mod key_listing;
 mod keyspace;
 mod list;
 mod lists;
