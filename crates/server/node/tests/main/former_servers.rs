@@ -3,7 +3,7 @@
 
 use crate::deployment::{Deployment, ip, line, replies};
 use config::Config;
-use machine::Span;
+use machine::{Address, Span};
 use std::cell::Cell;
 
 /// The only founder that has stayed.
@@ -101,6 +101,7 @@ fn given_up(keys: usize) -> Deployment {
 /// seconds. Returns the users for which it has worked.
 fn accepted_users(d: &mut Deployment, servers: [usize; 2]) -> Vec<&'static str> {
     let mut clients = [("app", Vec::new()), ("default", Vec::new())];
+    let first_client = d.world.next_address();
     for pause in (0..100).map(Span::millis) {
         for (user, clients) in &mut clients {
             let requests = [line(&format!("AUTH {user} old")), line("CONFIG GET port")].concat();
@@ -109,6 +110,10 @@ fn accepted_users(d: &mut Deployment, servers: [usize; 2]) -> Vec<&'static str> 
         d.world.run_for(pause);
     }
     d.world.run_for(Span::secs(1));
+    // Hundreds of polling clients would slow the rest of the test down.
+    for client in first_client.0..d.world.next_address().0 {
+        d.world.kill(Address(client));
+    }
     let accepted = clients
         .into_iter()
         .filter(|(_, clients)| clients.iter().flat_map(replies).any(|reply| reply == "port 6379"));
