@@ -29,6 +29,9 @@ pub(super) const PROXY_HOST: usize = 3;
 const SLOW_INCREMENT: &str =
     "redis.call('incrby',KEYS[1],5)for\ti=1,5e5\tdo\tend\treturn(redis.call('decrby',KEYS[1],4))";
 
+/// LCS of two strings of this length runs in the background.
+const LONG_TEXT_LEN: i64 = 600;
+
 /// What these clients have seen.
 #[derive(Default)]
 pub(super) struct Observations {
@@ -66,6 +69,8 @@ enum Expected {
     Pushed,
     /// The oldest number in the queue.
     Popped,
+    /// This number.
+    Number(i64),
 }
 
 /// Sends random requests, in pipelines of random length.
@@ -147,6 +152,13 @@ impl CountingClient {
                 news.published += 1;
                 add(format!("PUBLISH news {}", news.published), Expected::Pushed);
             }
+            // A proxy does not repeat a long read after every crash, so no strict client sends one.
+            8 if !self.is_strict && self.counter.is_some_and(|counter| counter % 4 == 1) => {
+                let (text, len) = (format!("{{{key}}}text"), LONG_TEXT_LEN);
+                add(format!("SETRANGE {text} {} x", len - 1), Expected::Number(len));
+                add(format!("LCS {text} {text} LEN"), Expected::Number(len));
+                add(format!("DEL {text}"), Expected::Number(1));
+            }
             _ => add(format!("INCR {key}"), Expected::Incremented),
         }
     }
@@ -175,6 +187,7 @@ impl CountingClient {
             (Expected::Status, Value::Simple(_))
             | (Expected::Pushed, Value::Integer(_))
             | (Expected::Executed { is_watched: true }, Value::Null) => true,
+            (Expected::Number(number), _) => *reply == Value::Integer(number),
             (Expected::Incremented, _) => increment().as_ref() == Some(reply),
             (Expected::Counter, Value::Null) => self.counter.is_none(),
             (Expected::Counter, _) => show(reply).parse().ok() == self.counter,
