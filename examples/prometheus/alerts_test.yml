@@ -98,6 +98,29 @@ tests:
             exp_annotations:
               summary: "bad uses over 90% of maxmemory and does not evict"
               description: "Raise maxmemory or delete keys before writes are rejected."
+  - name: HoldfastMemoryFillingUp
+    interval: 1m
+    input_series:
+      - {series: 'redis_memory_used_bytes{job="holdfast", instance="bad"}', values: 100+4x120}
+      - {series: 'redis_memory_max_bytes{job="holdfast", instance="bad"}', values: 1000x120}
+      - {series: 'redis_uptime_in_seconds{job="holdfast", instance="bad"}', values: 9000+60x120}
+      - {series: 'redis_instance_info{job="holdfast", instance="bad", maxmemory_policy="noeviction"}', values: 1x120}
+      - {series: 'redis_memory_used_bytes{job="holdfast", instance="steady"}', values: 800x120}
+      - {series: 'redis_memory_max_bytes{job="holdfast", instance="steady"}', values: 1000x120}
+      - {series: 'redis_uptime_in_seconds{job="holdfast", instance="steady"}', values: 9000+60x120}
+      - {series: 'redis_instance_info{job="holdfast", instance="steady", maxmemory_policy="noeviction"}', values: 1x120}
+      - {series: 'redis_memory_used_bytes{job="holdfast", instance="loading"}', values: 100+4x120}
+      - {series: 'redis_memory_max_bytes{job="holdfast", instance="loading"}', values: 1000x120}
+      - {series: 'redis_uptime_in_seconds{job="holdfast", instance="loading"}', values: 0+1x120}
+      - {series: 'redis_instance_info{job="holdfast", instance="loading", maxmemory_policy="noeviction"}', values: 1x120}
+    alert_rule_test:
+      - alertname: HoldfastMemoryFillingUp
+        eval_time: 90m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning}
+            exp_annotations:
+              summary: "bad will reach maxmemory within four hours at its present growth"
+              description: "Find the largest keys with holdfast doctor --keys, or raise maxmemory."
   - name: HoldfastAofWriteFailing
     interval: 1m
     input_series:
