@@ -55,7 +55,8 @@ async function showsTheCluster(page) {
 
 async function showsHtmlAsText(page) {
   await shows(page.locator("#slowlog tr"), `SET ${htmlKey} 1`, htmlClient);
-  assert.equal(await page.locator("#slowlog img, #slowlog b").count(), 0);
+  await shows(page.locator("#clients tr"), "default", "%");
+  assert.equal(await page.locator(":is(#slowlog, #clients) :is(img, b)").count(), 0);
 }
 
 async function refreshKeepsTheUsersState(page) {

@@ -40,6 +40,7 @@ mod introspection;
 mod io_threads;
 mod large_values;
 mod late_keys;
+mod load;
 mod local;
 mod manual;
 mod many_clients;

@@ -46,7 +46,7 @@ fn a_secured_server_is_scraped_without_a_trace_or_a_leak() {
     );
     let process = Monitored::start(options);
     let mut client = process.server.client();
-    for line in ["AUTH secret1", "CLIENT SETNAME secret5", "SET secret6 secret7 EX 1000"] {
+    for line in ["AUTH secret1", "CLIENT SETNAME shop", "SET secret6 secret7 EX 1000"] {
         assert_eq!(client.line(line), "+OK");
     }
     client.line("LPOP secret6");
@@ -62,6 +62,7 @@ fn a_secured_server_is_scraped_without_a_trace_or_a_leak() {
             r#"redis_commands_failed_calls_total{cmd="lpop"} 1"#,
             r#"redis_commands_latencies_usec_count{cmd="set"} 1"#,
             r#"redis_errors_total{err="WRONGTYPE"} 1"#,
+            r#"holdfast_client_connections{user="default",client_name="shop"} 1"#,
             "redis_config_maxmemory 0",
             "redis_rdb_last_bgsave_status 1",
         ],

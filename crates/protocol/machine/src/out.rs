@@ -353,7 +353,7 @@ impl Out {
         }
     }
 
-    /// For how many ticks the input of one connection should be processed before that of the others.
+    /// For how many ticks one connection's input should be processed before that of the others.
     #[inline]
     pub fn time_slice(&self) -> u64 {
         self.time_slice

@@ -50,6 +50,8 @@ pub const VERIFIED: u32 = 1 << 18;
 /// Demanded by every command: closed for a session that a member of a deployment has accepted
 /// beyond `maxclients`, until a request shows whether it is that of another server.
 pub const PROVISIONAL: u32 = 1 << 19;
+/// Is paced by `user-limits`: closed for a user that has such a limit.
+pub const LIMITED: u32 = 1 << 20;
 /// Demanded by every command: closed when a session needs the slow path in any case.
 pub const ALL: u32 = 1 << 31;
 
@@ -71,6 +73,14 @@ pub fn is_subscription(spec: &Command) -> bool {
         spec.id,
         Subscribe | Unsubscribe | Psubscribe | Punsubscribe | Ssubscribe | Sunsubscribe
     )
+}
+
+/// Whether a command is an application's work. What servers send each other never waits.
+fn is_paced(spec: &Command) -> bool {
+    let uses_data =
+        [flag::WRITE, flag::READONLY, flag::MAY_REPLICATE].map(|bit| spec.flags.has(bit));
+    let is_script = matches!(spec.id, CommandId::Eval | CommandId::Evalsha | CommandId::Fcall);
+    (uses_data.contains(&true) || is_script) && spec.id != CommandId::RestoreAsking
 }
 
 /// Returns the gates that a command must pass.
@@ -95,6 +105,7 @@ pub fn demands(spec: &Command) -> u32 {
         (has(flag::WRITE) || has(flag::READONLY) && spec.id != CommandId::Lolwut, DATA),
         (matches!(spec.id, Eval | Evalsha | Fcall), DATA),
         (matches!(spec.id, CommandId::Auth | CommandId::Hello | CommandId::Scan), DEPLOYMENT),
+        (is_paced(spec), LIMITED),
         (true, VERIFIED | PROVISIONAL | ALL),
     ];
     use CommandId::{Discard, Eval, Evalsha, Exec, Fcall, Multi, Ping, Quit, Reset, Watch};

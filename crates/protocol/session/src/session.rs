@@ -95,6 +95,8 @@ pub enum Awaited {
     LongRead,
     /// The other clients have had their turn.
     Turn,
+    /// Its user is within its `user-limits` again.
+    UserLimit,
     /// Fewer replies are held for a commit in lossless mode.
     HeldReplies,
     /// The witnesses have decided an election or a change of lossless mode.
@@ -289,6 +291,8 @@ pub struct Activity {
     pub input_bytes: u64,
     /// The number of commands that it has run.
     pub commands: u64,
+    /// The time that they have taken, in ticks of the stopwatch.
+    pub ticks: u64,
     /// The last command that it has sent.
     pub last: Option<wire::command::CommandId>,
 }
@@ -382,7 +386,14 @@ impl Session {
             id,
             conn,
             peer,
-            activity: Activity { since: now, active: now, input_bytes: 0, commands: 0, last: None },
+            activity: Activity {
+                since: now,
+                active: now,
+                input_bytes: 0,
+                commands: 0,
+                ticks: 0,
+                last: None,
+            },
             label: Label::default(),
             user: Arc::clone(user),
             written: LastWrite::default(),

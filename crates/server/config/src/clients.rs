@@ -1,6 +1,6 @@
 //! The limits and timeouts of clients.
 
-use super::{KeyspaceEvents, OutputLimits, SizeOrPercent};
+use super::{KeyspaceEvents, OutputLimits, SizeOrPercent, UserLimits};
 
 /// Directives that apply to all clients.
 #[derive(Clone, Debug)]
@@ -13,6 +13,8 @@ pub struct Clients {
     pub busy_after: u64,
     /// `script-time-limit`, in milliseconds; 0: no limit.
     pub script_limit: u64,
+    /// `user-limits`.
+    pub user_limits: UserLimits,
     /// `client-output-buffer-limit`.
     pub output: OutputLimits,
     /// `maxmemory-clients`.
@@ -40,6 +42,7 @@ impl Default for Clients {
             timeout: 0,
             busy_after: 5000,
             script_limit: 0,
+            user_limits: UserLimits::default(),
             output: OutputLimits::DEFAULT,
             max_memory: SizeOrPercent::Bytes(0),
             keepalive: 300,

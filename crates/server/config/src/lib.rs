@@ -32,6 +32,7 @@ mod secrets;
 mod source;
 mod title;
 mod tls;
+mod user_limits;
 mod users;
 mod validators;
 mod warnings;
@@ -61,6 +62,7 @@ pub use session::{Admission, Allowed};
 pub use source::Source;
 pub use title::title;
 pub use tls::Tls;
+pub use user_limits::{UserLimit, UserLimits};
 
 use std::collections::BTreeMap;
 

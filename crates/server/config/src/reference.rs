@@ -6,7 +6,7 @@ const INTRODUCTION: &str = include_str!("reference_introduction.txt");
 /// One line per supported directive: `name | unit or syntax | description`.
 const DESCRIPTIONS: &str = include_str!("descriptions.txt");
 /// The directives that neither Redis nor Valkey has.
-const HOLDFAST_ONLY: [&str; 25] = [
+const HOLDFAST_ONLY: [&str; 26] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "deployment-host",
@@ -32,6 +32,7 @@ const HOLDFAST_ONLY: [&str; 25] = [
     "replica-accept-empty-primary",
     "script-time-limit",
     "standby",
+    "user-limits",
 ];
 
 /// The configuration reference, in Markdown.

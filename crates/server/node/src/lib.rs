@@ -59,6 +59,8 @@ mod snapshot;
 mod statistics;
 mod stream_note;
 mod turns;
+mod usage;
+mod user_pacing;
 
 pub use fresh_start::FreshStart;
 pub use lossless::LeaseKeeper;

@@ -15,6 +15,8 @@ pub(crate) struct LongRead {
     pub(crate) request: DelayedRequest,
     /// The stopwatch when it arrived.
     pub(crate) ticks: u64,
+    /// The stopwatch when its work began.
+    pub(crate) started: u64,
     pub(crate) cost: Cost,
 }
 
@@ -52,6 +54,7 @@ impl LongReads {
             return;
         }
         let Some((read, frozen)) = self.queued.pop_front() else { return };
+        let read = read.map(|read| LongRead { started: out.ticks(), ..read });
         let cost = read.as_ref().map(|read| read.cost);
         let job = Job::new(move |_| match cost {
             Some(cost) => Box::new(frozen.run(cost.reply_bytes)),

@@ -30,6 +30,8 @@ use crate::slot_jobs::{ShardMarkers, SlotClaims, SlotExport, SlotImport, SlotJob
 use crate::snapshot::Snapshot;
 use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
 use crate::turns::Turns;
+use crate::usage::Usage;
+use crate::user_pacing::UserPacing;
 use authority::restart::Mode;
 use authority::role::Role;
 use config::{Allowed, Config, ConfigSet};
@@ -101,6 +103,8 @@ pub struct Node {
     pub(crate) listings: ClientLists,
     pub(crate) long_reads: LongReads,
     pub(crate) turns: Turns,
+    pub(crate) usage: Usage,
+    pub(crate) user_pacing: UserPacing,
     /// The IDs of the sessions that were [accepted beyond `maxclients`](gate::PROVISIONAL), oldest
     /// first. Some may have ended or been admitted since.
     pub(crate) provisional: VecDeque<u64>,
@@ -219,6 +223,8 @@ impl Node {
             listings: ClientLists::default(),
             long_reads: LongReads::default(),
             turns: Turns::default(),
+            usage: Usage::default(),
+            user_pacing: UserPacing::default(),
             monitors: Monitors::default(),
             replays: Replays::default(),
             subscriptions: Subscriptions::default(),
@@ -385,6 +391,7 @@ impl Node {
         self.turns.advance(&mut self.sessions, now.mono, out);
         self.advance_lossless(now, out);
         self.finish_migrations(now, out);
+        self.run_paced(now, out);
         if self.advance_script(now, out) {
             return self.busy_turn_end(units, now, out);
         }

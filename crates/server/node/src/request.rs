@@ -21,6 +21,7 @@ mod script_guard;
 mod script_host;
 mod slot_scan;
 mod transaction;
+mod user_limits;
 
 pub(crate) use admit::{CommandRejection, LOADING};
 pub(crate) use execute::{Call, CommandDispatch, RequestContext, specs};

@@ -3,6 +3,7 @@
 import { openActionDialog } from "./action-dialog.js";
 import { Unauthorized, fetchState } from "./api.js";
 import { renderCharts } from "./charts.js";
+import { clientsView } from "./clients.js";
 import { byId, render } from "./dom.js";
 import { failoversView } from "./failovers.js";
 import { plural } from "./format.js";
@@ -87,6 +88,7 @@ function renderPage(state, topology) {
   byId("content").hidden = false;
   byId("slots").hidden = state.kind !== "cluster";
   byId("lossless").hidden = !topology.shards.some((shard) => shard.lossless);
+  byId("clients").hidden = state.clients.length === 0;
 
   render(byId("deployment"), deploymentView(state));
   render(byId("toolbar"), toolbarView(state, failure === null, { enterToken, open }));
@@ -95,6 +97,7 @@ function renderPage(state, topology) {
   render(byId("failovers"), failoversView(state));
   render(byId("lossless"), losslessView(topology.shards));
   render(byId("slots"), slotsView(topology.shards, state.migrations));
+  render(byId("clients"), clientsView(state.clients));
   render(byId("slowlog"), slowlogView(state));
   renderTopology(topology);
   renderJob(state.job);

@@ -10,6 +10,7 @@
  * @property {Shard[]} shards
  * @property {Node[]} nodes
  * @property {{slot: number, from: ?string, to: ?string}[]} migrations
+ * @property {Client[]} clients The busiest first.
  * @property {SlowCommand[]} slowlog Newest first.
  * @property {Failover[]} failovers Newest first.
  * @property {Risk[]} risks Critical first.
@@ -57,6 +58,17 @@
  * @property {?number} ops_per_sec
  * @property {?number} ping_us
  * @property {?number} uptime_s
+ */
+
+/**
+ * @typedef {object} Client
+ * @property {string} user
+ * @property {string} name
+ * @property {number} connections
+ * @property {number} cpu_percent Of one core.
+ * @property {number} ops_per_sec
+ * @property {number} input_bytes_per_sec
+ * @property {number} output_bytes_per_sec
  */
 
 /**

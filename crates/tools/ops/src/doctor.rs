@@ -18,8 +18,8 @@ pub use history::{Failover, failovers};
 pub use loss::Loss;
 pub(crate) use output::keys_json;
 pub use output::{
-    FailoverJson, LosslessJson, NodeJson, RiskJson, ShardJson, failover_json, lossless_json,
-    lossless_table, node_json, risk_json, risk_lines, shards_json,
+    ClientJson, FailoverJson, LosslessJson, NodeJson, RiskJson, ShardJson, clients_json,
+    failover_json, lossless_json, lossless_table, node_json, risk_json, risk_lines, shards_json,
 };
 
 use std::error::Error;

@@ -8,6 +8,7 @@
 
 mod access_rules;
 mod arguments;
+mod client_load;
 mod deployment;
 pub mod directives;
 pub mod lossless;
@@ -20,6 +21,7 @@ pub mod units;
 
 pub use access_rules::AccessRules;
 pub use arguments::{SentinelLogin, Target};
+pub use client_load::ClientLoad;
 pub use deployment::{Deployment, Kind, Node, OpenSlot, Role, Shard};
 pub use probe::{Access, explain};
 pub use reading::{Group, Load, Reading, SlowCommand};

@@ -1,6 +1,7 @@
 //! What one node reports about itself and its peers at one moment.
 
 use crate::access_rules::AccessRules;
+use crate::client_load::{self, ClientLoad};
 use crate::deployment::Kind;
 use crate::directives::{self, NO_FAILOVER};
 use crate::record::Record;
@@ -53,6 +54,8 @@ pub struct Reading {
     pub slow_log: Vec<SlowCommand>,
     /// The load since the previous reading of the same process.
     pub load: Option<Load>,
+    /// The same for each user and client name. Redis and Valkey do not report it.
+    pub clients: Vec<ClientLoad>,
     /// Whether Sentinels subscribe to this server.
     pub has_sentinels: bool,
     /// CLUSTER NODES. Only the lines that are needed are parsed: n nodes report n² lines.
@@ -236,6 +239,7 @@ impl Reading {
         });
         let counter = |name| rate(self.command_total(name), earlier.command_total(name));
         self.load = Some(Load { commands: counter("calls"), busy_us: counter("usec"), written });
+        self.clients = client_load::between(&earlier.info, &self.info, elapsed);
     }
 
     fn calls(&self, commands: &[&str]) -> u64 {

@@ -11,10 +11,11 @@ use std::collections::BTreeMap;
 /// The prefixes of fields such as `db0:keys=1,expires=0`. For the table, that is the field `db`
 /// with the value `db0`, followed by the fields `db.keys` and `db.expires`. The flag says whether
 /// the name is a prefix and a number; otherwise the value omits the prefix.
-const RECORDS: [(&str, bool); 6] = [
+const RECORDS: [(&str, bool); 7] = [
     ("db", true),
     ("slave", true),
     ("lossless_witness", true),
+    ("clientstat", true),
     ("cmdstat_", false),
     ("spike_", false),
     ("output_limit_", false),

@@ -12,7 +12,7 @@ use wire::command::CommandId;
 use wire::words::one_line;
 
 /// The sections in INFO's order, and whether each is shown by default.
-const SECTIONS: [(&str, bool); 14] = [
+const SECTIONS: [(&str, bool); 15] = [
     ("server", true),
     ("clients", true),
     ("memory", true),
@@ -22,6 +22,7 @@ const SECTIONS: [(&str, bool); 14] = [
     ("cpu", true),
     ("modules", true),
     ("commandstats", false),
+    ("clientstats", false),
     ("errorstats", true),
     ("latencystats", false),
     ("cluster", true),
@@ -58,6 +59,9 @@ impl Node {
             if exists && (all || named(name) || (default && by_default)) {
                 if !text.is_empty() {
                     text.push_str("\r\n");
+                }
+                if name == "clientstats" {
+                    self.count_usage(asking, out);
                 }
                 // Measuring visits every table, so it is done only for this section.
                 let memory = (name == "memory").then(|| self.measure_memory(asking, out));
@@ -117,6 +121,7 @@ impl Node {
             }
             "cpu" => self.cpu_section(&mut field),
             "commandstats" => self.command_section(&mut field),
+            "clientstats" => self.usage.section(&self.statistics, &mut field),
             "latencystats" => self.latency_section(&mut field),
             "errorstats" => {
                 for (word, count) in self.statistics.errors() {

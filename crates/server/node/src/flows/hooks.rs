@@ -27,7 +27,7 @@ impl Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
             acl, certificates, slot_import, slot_pause, replays, isolation, proxy_start, member,
-            long_reads, turns,
+            long_reads, turns, usage, user_pacing,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
@@ -42,6 +42,7 @@ impl Node {
         if let Some(session) = &mut session {
             subscriptions.leave(session);
             tracking.end(session);
+            usage.remove(session, out);
             isolation.on_closed(session, why, now.mono);
         }
         if scripting.is_of(conn)
@@ -62,6 +63,7 @@ impl Node {
         listings.forget(conn);
         long_reads.take(conn);
         turns.forget(conn);
+        user_pacing.take(conn);
         monitors.forget(conn);
         replays.forget(conn);
         files.forget(conn);
@@ -87,7 +89,7 @@ impl Node {
         #[rustfmt::skip]
         let Node {
             config, primary_link, waits, snapshot, files, recovery, pause, scripting, migrations,
-            blocking, failover, shutdown, switches, next_cron, member,
+            blocking, failover, shutdown, switches, next_cron, member, user_pacing,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
             statistics: _, certificates: _, event_log: _, slot_export: _, slot_import: _,
@@ -99,7 +101,7 @@ impl Node {
             rewriting: _, oom: _, file_ids: _, rescue: _, slot_stats: _,
             acl: _, slot_jobs: _, slot_markers: _, role: _, replays: _,
             shared: _, provisional: _, set_aside_files: _, proxy_start: _, own_hash_seed: _,
-            long_reads: _,
+            long_reads: _, usage: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         earliest(&[
@@ -115,6 +117,7 @@ impl Node {
             blocking.deadline(),
             failover.deadline(),
             shutdown.deadline(),
+            user_pacing.deadline(),
             recovery.role_check().deadline().filter(|_| scripting.paused().is_none()),
             member.deadline(scripting.paused().is_some()),
             runs_cron.then_some(*next_cron),

@@ -42,6 +42,7 @@ impl Node {
         let limit = config.memory.limit;
         let old_title = &self.config.process.system.title;
         let retitled = config.process.system.set_title && config.process.system.title != *old_title;
+        let other_user_limits = config.clients.user_limits != old.user_limits;
         let other_log = config.aof.on != self.config.aof.on;
         let other_score = config.process.system.oom != self.config.process.system.oom;
         let changed = limit != std::mem::replace(&mut self.config, config).memory.limit;
@@ -66,6 +67,9 @@ impl Node {
         self.send_settings(out);
         if let Some(clustering) = &mut self.clustering {
             clustering.send_proxy_slots(&self.config, out);
+        }
+        if other_user_limits {
+            self.apply_user_limits();
         }
         if other_log {
             self.switch_aof(out);

@@ -25,10 +25,12 @@ fn is_tunnel_request(words: &[&[u8]]) -> bool {
 }
 
 /// Whether a change applies to all servers also if it arrives on a client port. A failover would
-/// otherwise undo it, and let a client in, or let it write to a standby.
+/// otherwise undo it, and let a client in, let it write to a standby, or lift its limits.
 fn is_shared_on_any_port(id: CommandId, args: &[&[u8]]) -> bool {
     let is_shared = |name: &&[u8]| {
-        name.eq_ignore_ascii_case(b"requirepass") || name.eq_ignore_ascii_case(b"standby")
+        ["requirepass", "standby", "user-limits"]
+            .iter()
+            .any(|own| name.eq_ignore_ascii_case(own.as_bytes()))
     };
     match id {
         CommandId::ConfigSet => args.iter().skip(2).step_by(2).any(is_shared),

@@ -70,6 +70,7 @@ impl Node {
         // Counted first, so that CLIENT INFO includes its own request. The rest is delivered again.
         session.activity.input_bytes += bytes.len() as u64;
         let consumed = self.requests(&mut session, bytes, parsed, &mut cx);
+        self.charge(&mut session, cx.ticks.saturating_sub(ticks), now);
         session.activity.input_bytes -= (bytes.len() - consumed) as u64;
         out.consumed(consumed);
         session.decoder.set_unread(bytes.len() - consumed);

@@ -422,6 +422,9 @@ impl Node {
         if may_wait && !ignores_script && self.hold_for_pause(spec, session, call) {
             return;
         }
+        if self.hold_for_user_limit(spec, session, call, cx) {
+            return;
+        }
         arm_reply_skip(session);
         let start = cx.buffer.len();
         let replica = session.modes.replica;
@@ -617,7 +620,7 @@ impl Node {
             }
             self.send_messages(Some((session, cx.buffer)), cx.out);
         }
-        let previous_protocol = session.protocol;
+        let (previous_protocol, start) = (session.protocol, cx.buffer.len());
         let login = ServerContext {
             admission: &self.config.admission,
             databases: self.data.keyspace.databases(),
@@ -649,6 +652,11 @@ impl Node {
         {
             self.note_login(session, cx.now);
             self.keep_login(id, args, session);
+        }
+        if let Err(error) = self.note_identity(session, cx.out) {
+            self.discard_reply(start, cx);
+            Reply::new(cx.buffer, session.protocol).error(&error);
+            session.closing = true;
         }
         if session.protocol != previous_protocol {
             self.subscriptions.update_protocol(session);

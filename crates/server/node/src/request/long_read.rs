@@ -14,7 +14,9 @@ use store::keyspace::DbSlot;
 use wire::command::Command;
 use wire::reply::Reply;
 
-/// A read of this many elements or bytes takes about a millisecond.
+/// The speed from which a command's time is predicted.
+const ELEMENTS_PER_MILLISECOND: usize = 10_000;
+/// A read of this many elements or bytes is long.
 const LONG_ELEMENTS: usize = 20_000;
 const LONG_BYTES: u64 = 4 << 20;
 /// The keys that KEYS visits in one unit of background work, and its share of the time under load.
@@ -37,7 +39,16 @@ impl Node {
         let db_slot = DbSlot::new(session.db, call.slot);
         let data = self.data.at(db_slot, cx.now, cx.stamp, &self.config.memory.thresholds);
         let Some(cost) = estimate(&data, &call.request) else { return false };
-        let bytes = cost.bytes();
+        let (bytes, millis) = (cost.bytes(), cost.elements / ELEMENTS_PER_MILLISECOND);
+        let limit_ms = self.user_limit(session).and_then(|limit| limit.command_ms);
+        if let Some(limit) = limit_ms.filter(|limit| millis > limit.get() as usize) {
+            let error = format!(
+                "ERR This command would take about {millis} ms, and user-limits allows this user \
+                 {limit} ms. Process the keys in parts, with a range or a SCAN command"
+            );
+            Reply::new(cx.buffer, session.protocol).error(&error);
+            return true;
+        }
         if cost.elements < LONG_ELEMENTS && bytes < LONG_BYTES {
             return false;
         }
@@ -63,7 +74,7 @@ impl Node {
             // The reply has to show that the lease was valid when the read took effect.
             held.await_commit(false, session);
         }
-        let read = LongRead { request, ticks: cx.ticks, cost };
+        let read = LongRead { request, ticks: cx.ticks, started: cx.ticks, cost };
         let mut data = self.data.at(db_slot, cx.now, cx.stamp, &self.config.memory.thresholds);
         if cost.method == Method::KeyListing {
             let pattern = call.request.args[1];
@@ -142,6 +153,7 @@ impl Node {
         if session.closing {
             return self.sessions.put_back(session);
         }
+        self.charge(&mut session, out.ticks().saturating_sub(read.started), now);
         let (spec, args, _) = read.request.requests.get(0);
         if session.waiting.end(Awaited::LongRead) {
             out.act(Action::ResumeReads { conn });

@@ -218,6 +218,7 @@ impl Node {
         let stamp = self.config.stamp(now);
         let mut cx = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
         self.execute_stored(Some(spec), &mut session, &args, bodies, &mut cx);
+        self.charge(&mut session, cx.ticks.saturating_sub(ticks), now);
         if !session.waiting.is_on() {
             out.act(machine::Action::ResumeReads { conn: *conn });
         }

@@ -159,7 +159,7 @@ impl Node {
             self.stream.begin_transaction();
             session.transaction.running = Some(1);
         }
-        self.begin_guard(within, cx.out);
+        self.begin_guard(within, session, cx.out);
         let start = cx.buffer.len();
         let mut reply = Reply::new(cx.buffer, session.protocol);
         run.own.swap(session);
@@ -240,6 +240,7 @@ impl Node {
         let before = buffer.len();
         let mut reply = Reply::new(&mut buffer, session.protocol);
         let stamp = self.config.stamp(now);
+        let slice_began = out.ticks();
         self.resume_guard(&run, now, out);
         let outcome = if let Some(cause) = self.scripting.guard().stop_cause() {
             self.undo_script((&mut run, &mut engine), cause, &mut reply, (now, out))
@@ -252,6 +253,7 @@ impl Node {
             self.pause_if_stopped(outcome, &mut buffer, before)
         };
         self.scripting.put_back(engine);
+        self.charge(&mut session, out.ticks().saturating_sub(slice_began), now);
         self.current_client = acting;
         self.scripting.set_error_counted(outcome == Outcome::Failed);
         if outcome == Outcome::Paused {

@@ -19,13 +19,14 @@ const UNDO_STEPS: usize = 4096;
 impl Node {
     /// Guards a script that is about to start, if there is a limit. The writes of a writable
     /// replica reach its AOF at once, and could not be undone.
-    pub(super) fn begin_guard(&mut self, is_in_transaction: bool, out: &Out) {
+    pub(super) fn begin_guard(&mut self, is_in_transaction: bool, session: &Session, out: &Out) {
         let is_writable_replica = self.role.is_replicating() && !self.config.replica.read_only;
-        if self.config.clients.script_limit == 0 || is_writable_replica {
+        let user_limit = self.user_limit(session).and_then(|limit| limit.command_ms);
+        if self.config.clients.script_limit == 0 && user_limit.is_none() || is_writable_replica {
             return;
         }
         let guard = self.scripting.guard_mut();
-        guard.begin(Memory::used(&self.data.keyspace, out));
+        guard.begin(Memory::used(&self.data.keyspace, out), user_limit);
         // The keys of a transaction's earlier commands are unknown, and a replica cannot apply its
         // replication stream during a script.
         if is_in_transaction || !self.role.is_primary() {
@@ -64,6 +65,7 @@ impl Node {
         if limit > 0 && now.since(run.began.mono) >= Span::millis(limit) {
             self.scripting.guard_mut().stop(StopCause::Time(limit));
         }
+        self.scripting.guard_mut().check_user_limit(now.since(run.began.mono));
         if let Some(ceiling) = self.config.memory_ceiling() {
             // A commit copies the effects to the backlog and to the AOF buffer.
             let copies = 2 * self.stream.transaction_len() as u64;

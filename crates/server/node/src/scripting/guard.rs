@@ -4,8 +4,10 @@
 //! its messages are deferred. See docs/internals/long-requests.md.
 
 use super::HeldKeys;
+use machine::Span;
 use session::Topic;
 use std::fmt;
+use std::num::NonZeroU32;
 
 /// A script that has allocated less than this is never stopped for memory. It may be the one that
 /// drains a queue on a full server.
@@ -16,6 +18,8 @@ const ORDINARY_GROWTH: u64 = 16 << 20;
 pub(crate) enum StopCause {
     /// It has run for `script-time-limit`, which is this many milliseconds.
     Time(u64),
+    /// It has run for the `command-ms` of its user.
+    UserTime(NonZeroU32),
     /// It was about to exhaust the memory of the server's cgroup or host.
     Memory,
     /// It has run too long where it cannot yield.
@@ -32,6 +36,11 @@ impl fmt::Display for StopCause {
                 f,
                 "ERR Script stopped after {limit} ms, and its writes were undone. Split its work \
                  into several calls, or raise script-time-limit"
+            ),
+            StopCause::UserTime(limit) => write!(
+                f,
+                "ERR Script stopped after the {limit} ms that user-limits allows this user, and \
+                 its writes were undone. Split its work into several calls"
             ),
             StopCause::Memory => f.write_str(
                 "OOM Script stopped before it exhausted the server's memory, and its writes were \
@@ -73,15 +82,26 @@ pub(crate) struct ScriptGuard {
     messages: Vec<DeferredMessage>,
     /// `used_memory` when the script began.
     memory_at_start: u64,
+    /// The `command-ms` of its user.
+    user_limit_ms: Option<NonZeroU32>,
     stop_cause: Option<StopCause>,
     /// `stopped_scripts`.
     stopped: u64,
 }
 
 impl ScriptGuard {
-    pub(crate) fn begin(&mut self, used_memory: u64) {
+    pub(crate) fn begin(&mut self, used_memory: u64, user_limit_ms: Option<NonZeroU32>) {
         self.phase = Phase::Running;
+        self.user_limit_ms = user_limit_ms;
         self.memory_at_start = used_memory;
+    }
+
+    /// Stops a script that has run for as long as its user may.
+    pub(crate) fn check_user_limit(&mut self, elapsed: Span) {
+        let is_over = |limit: &NonZeroU32| elapsed >= Span::millis(limit.get().into());
+        if let Some(limit) = self.user_limit_ms.filter(is_over) {
+            self.stop(StopCause::UserTime(limit));
+        }
     }
 
     /// Ends the guard, and returns the messages to deliver. A stopped script has none.

@@ -168,8 +168,7 @@ fn the_keys_command_of_a_client_that_has_left_makes_room_for_the_next() {
     let [leaving, staying, killer] = [(); 3].map(|()| d.sent(0, "CLIENT ID"));
     d.world.pause(d.machines[0]);
     let kill = format!("CLIENT KILL ID {}", &replies(&leaving)[0][1..]);
-    for (client, command) in [(&leaving, "KEYS *"), (&staying, "KEYS k?y:7777"), (&killer, &kill)]
-    {
+    for (client, command) in [(&leaving, "KEYS *"), (&staying, "KEYS k?y:7777"), (&killer, &kill)] {
         say(client, command);
         d.world.run_for(Span::millis(10));
     }

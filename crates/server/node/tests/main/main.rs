@@ -34,4 +34,5 @@ mod scripts;
 mod streams;
 mod turns;
 mod two_kinds;
+mod user_limits;
 mod waitaof;

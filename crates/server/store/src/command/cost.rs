@@ -86,6 +86,12 @@ pub fn estimator(id: CommandId) -> Option<Estimator> {
         Id::Sort | Id::SortRo => sorted,
         Id::Lcs => subsequence,
         Id::Keys => listing,
+        Id::Sinterstore | Id::Zinterstore => {
+            |data, request| Some(intersection(data, request)?.stored())
+        }
+        Id::Sdiffstore | Id::Zdiffstore => {
+            |data, request| Some(difference(data, request)?.stored())
+        }
         Id::Sunionstore | Id::Zunionstore => |data, request| Some(union(data, request)?.stored()),
         _ => return None,
     })

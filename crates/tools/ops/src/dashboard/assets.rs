@@ -11,6 +11,7 @@ const FILES: &[(&str, &str)] = embed![
     "actions.js",
     "api.js",
     "charts.js",
+    "clients.js",
     "dom.js",
     "failovers.js",
     "favicon.svg",

@@ -4,7 +4,7 @@ use crate::dashboard::job::{JobJson, Jobs};
 use crate::dashboard::monitor::Survey;
 use crate::dashboard::series::{Series, SeriesJson};
 use crate::dashboard::timeline::Timeline;
-use crate::doctor::{self, FailoverJson, LosslessJson, NodeJson, RiskJson};
+use crate::doctor::{self, ClientJson, FailoverJson, LosslessJson, NodeJson, RiskJson};
 use client::Address;
 use planner::Slots;
 use serde::Serialize;
@@ -30,6 +30,7 @@ pub(crate) struct SurveyJson {
     shards: Vec<ShardJson>,
     nodes: Vec<NodeJson>,
     migrations: Vec<MigrationJson>,
+    clients: Vec<ClientJson>,
     slowlog: Vec<SlowCommandJson>,
     failovers: Vec<FailoverJson>,
     risks: Vec<RiskJson>,
@@ -92,6 +93,7 @@ pub(crate) fn survey(
         shards: Vec::from_iter(deployment.shards.iter().map(shard)),
         nodes: Vec::from_iter(nodes),
         migrations: Vec::from_iter(migrating.iter().map(migration)),
+        clients: doctor::clients_json(deployment),
         slowlog: slow_log(deployment),
         failovers: Vec::from_iter(failovers.iter().map(doctor::failover_json)),
         risks: Vec::from_iter(doctor::risks(deployment).iter().map(doctor::risk_json)),

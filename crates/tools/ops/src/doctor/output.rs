@@ -1,8 +1,10 @@
 //! Formats a report as text or JSON.
 
+mod clients;
 mod keys;
 mod lossless;
 
+pub use clients::{ClientJson, clients_json};
 pub(crate) use keys::keys_json;
 pub use lossless::{LosslessJson, lossless_json, lossless_table, shards_json};
 
@@ -24,6 +26,7 @@ struct ReportJson<'r> {
     kind: &'static str,
     nodes: Vec<NodeJson>,
     shards: Vec<ShardJson>,
+    clients: Vec<ClientJson>,
     risks: Vec<RiskJson>,
     failovers: Vec<FailoverJson>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -89,6 +92,7 @@ pub(crate) fn json(
         kind: deployment.kind.name(),
         nodes: deployment.nodes.iter().map(|node| node_json(deployment, node)).collect(),
         shards: shards_json(deployment),
+        clients: clients_json(deployment),
         risks: risks.iter().map(risk_json).collect(),
         failovers: failovers.iter().map(failover_json).collect(),
         keys: keys.map(keys_json),
@@ -173,6 +177,7 @@ pub(crate) fn text(
     let mut sections = vec![
         ("Nodes", node_table(deployment)),
         ("Lossless mode", if is_lossless { lossless_table(deployment) } else { Vec::new() }),
+        ("Busiest clients", clients::client_table(deployment)),
         ("Recent failovers", failover_lines(deployment, failovers)),
     ];
     sections.extend(keys.into_iter().flat_map(keys::key_sections));

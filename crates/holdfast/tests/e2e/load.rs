@@ -1,0 +1,58 @@
+//! Who causes the load: `doctor`, the metrics, and `user-limits` in a deployment.
+
+use crate::support::dashboard::{doctor, local};
+use crate::support::metrics::Monitored;
+use anyhow::ensure;
+use std::time::{Duration, Instant};
+use testkit::client::Client;
+use testkit::connection::Connection;
+use testkit::deployment::{TOPOLOGIES, connect, expect};
+use testkit::{Deployment, Outcome, TIMEOUT, Writers, holdfast_command, retry};
+
+#[test]
+fn doctor_and_the_metrics_name_the_busiest_client() {
+    let monitored = Monitored::with(&[]);
+    let port = monitored.server.port;
+    monitored.server.client().ok("ACL SETUSER web on nopass ~* +@all");
+    let log_in = |_| {
+        let mut connection = Connection::open(port)?;
+        connection.query("HELLO 2 AUTH web any SETNAME shop")?;
+        Ok(connection)
+    };
+    let report = |_: &_| {
+        let busiest = retry("the client is the busiest", TIMEOUT, || {
+            let busiest = doctor(port, &[]).1["clients"][0].clone();
+            ensure!(busiest["ops_per_sec"].as_u64() > Some(0), "{busiest}");
+            Ok(busiest)
+        });
+        assert_eq!([&busiest["user"], &busiest["name"]], ["web", "shop"]);
+        assert_eq!(busiest["connections"], 1);
+        let text = Outcome::of(&mut holdfast_command(&["doctor", &local(port)])).stdout;
+        assert!(text.contains("Busiest clients") && text.contains("web   shop"), "{text}");
+        Ok(())
+    };
+    Writers::new(log_in).increment(["counter"]).during(report).expect("the client writes");
+    let series = "holdfast_client_commands_total{user=\"web\",client_name=\"shop\"}";
+    assert!(monitored.metrics().contains(series), "{}", monitored.metrics());
+}
+
+#[test]
+fn a_limit_that_is_set_on_one_server_paces_the_clients_of_a_proxy_port() {
+    for (_, directives) in TOPOLOGIES {
+        let deployment = Deployment::start(3, &format!("deployment-replicas 2\n{directives}"));
+        let (primary, limit) = (deployment.primary(), "batch requests-per-second 50");
+        let mut admin = connect(deployment.servers[(primary + 2) % 3].port);
+        admin.ok("ACL SETUSER batch on >key ~* +@all");
+        assert_eq!(admin.call(&["CONFIG", "SET", "user-limits", limit]), "+OK");
+        for server in &deployment.servers {
+            expect(server.port, "CONFIG GET user-limits", limit);
+        }
+        let mut client = Client::connect(deployment.proxy(primary + 1));
+        client.ok("AUTH batch key");
+        let began = Instant::now();
+        for count in 1..=30 {
+            assert_eq!(client.line("INCR counter"), format!(":{count}"));
+        }
+        assert!(began.elapsed() > Duration::from_millis(450), "{:?}", began.elapsed());
+    }
+}
