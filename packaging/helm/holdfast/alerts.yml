@@ -64,16 +64,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} will reach maxmemory within four hours at its present growth"
           description: "Find the largest keys with holdfast doctor --keys, or raise maxmemory."
-      - alert: HoldfastMemoryFillingUp
-        expr: |
-          predict_linear(redis_memory_used_bytes[1h], 4 * 3600) > (redis_memory_max_bytes > 0)
-          and on (instance) redis_instance_info{maxmemory_policy="noeviction"}
-          and on (instance) redis_uptime_in_seconds > 3600
-        for: 15m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} will reach maxmemory within four hours at its present growth"
-          description: "Find the largest keys with holdfast doctor --keys, or raise maxmemory."
       - alert: HoldfastAofWriteFailing
         expr: redis_aof_last_write_status == 0
         labels: {severity: critical}
