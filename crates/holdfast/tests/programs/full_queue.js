@@ -25,7 +25,7 @@ async function main() {
   const { promise, resolve, reject } = Promise.withResolvers();
   let done = 0;
   const worker = new Worker("full", async () => {}, { connection, concurrency: 4 });
-  // The search for stalled jobs at the start precedes the first pop, and so has no reserve yet.
+  // The search for stalled jobs at the start precedes the first pop, and may still get OOM.
   worker.on("error", (error) => {
     if (done > 0) reject(error);
   });

@@ -95,10 +95,6 @@ impl Memory {
     }
 
     /// The memory above `maxmemory` for the consumers of queues.
-    pub(crate) fn reserve(&self) -> &Reserve {
-        &self.reserve
-    }
-
     #[inline]
     pub(crate) fn reserve_mut(&mut self) -> &mut Reserve {
         &mut self.reserve

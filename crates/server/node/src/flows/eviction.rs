@@ -89,10 +89,9 @@ impl Node {
 
     /// Whether a command may run although [`Node::ensure_memory`] has found no room.
     #[cold]
-    pub(crate) fn fits_in_reserve(&self, effect: QueueEffect, now: Now, out: &Out) -> bool {
-        let allowed =
-            self.memory.reserve().allowed_excess(effect, self.config.memory.limit, now.mono);
-        self.is_member() && allowed > 0 && self.excess(out) <= allowed
+    pub(crate) fn fits_in_reserve(&mut self, effect: QueueEffect, out: &Out) -> bool {
+        let (excess, maxmemory) = (self.excess(out), self.config.memory.limit);
+        self.is_member() && self.memory.reserve_mut().admits(effect, excess, maxmemory)
     }
 
     /// Evicts at the end of an event-loop iteration, whatever caused memory use to grow.

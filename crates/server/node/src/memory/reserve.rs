@@ -4,15 +4,11 @@
 //! job that it has popped. If such writes failed, the queue would stay full for good, or the job
 //! would be lost. See docs/operate/memory.md.
 
-use machine::{Instant, Span};
 use wire::command::{Command, CommandId, flag};
 
 /// The reserve is this part of `maxmemory`, and has at least this many bytes.
 const SHARE: u64 = 16;
 const MIN_BYTES: u64 = 4 << 20;
-/// For how long after a pop the other writes may be a consumer's. Libraries send them on another
-/// connection than the pop, so no client or user can be singled out.
-const CONSUMER_TIME: Span = Span::secs(5);
 
 /// What a command does to a queue. A transaction counts as the greatest of its commands.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -45,25 +41,29 @@ impl QueueEffect {
 /// Decides which commands may use the reserve.
 #[derive(Default)]
 pub(crate) struct Reserve {
-    last_pop: Option<Instant>,
+    /// A client has taken an element, or has found no room for one. Without queues, the limit for
+    /// writes is exactly `maxmemory`.
+    has_queues: bool,
 }
 
 impl Reserve {
     /// A consumer has taken an element.
     #[inline]
-    pub(crate) fn on_consumed(&mut self, now: Instant) {
-        self.last_pop = Some(now);
+    pub(crate) fn on_consumed(&mut self) {
+        self.has_queues = true;
     }
 
-    /// By how many bytes a command may find `maxmemory` exceeded. Writes that may be anyone's get
-    /// only half of the reserve, so that they cannot stop the pops and acknowledgements.
-    pub(crate) fn allowed_excess(&self, effect: QueueEffect, maxmemory: u64, now: Instant) -> u64 {
+    /// Whether a command may run although `maxmemory` is exceeded by `excess` bytes.
+    ///
+    /// Workers also write when they start, and on other connections than the one that pops, so
+    /// their writes cannot be told from others. All such writes get half of the reserve.
+    pub(crate) fn admits(&mut self, effect: QueueEffect, excess: u64, maxmemory: u64) -> bool {
+        self.has_queues |= effect == QueueEffect::Produces;
         let bytes = (maxmemory / SHARE).max(MIN_BYTES);
-        let has_consumers = self.last_pop.is_some_and(|at| now.since(at) < CONSUMER_TIME);
         match effect {
-            QueueEffect::Consumes | QueueEffect::None => bytes,
-            QueueEffect::Writes if has_consumers => bytes / 2,
-            QueueEffect::Writes | QueueEffect::Produces => 0,
+            QueueEffect::Consumes | QueueEffect::None => excess <= bytes,
+            QueueEffect::Writes => self.has_queues && excess <= bytes / 2,
+            QueueEffect::Produces => false,
         }
     }
 }

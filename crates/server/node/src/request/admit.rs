@@ -139,7 +139,7 @@ impl Node {
             return demands;
         }
         if self.ensure_memory(session, cx)
-            || self.fits_in_reserve(queue_effect(spec, session), cx.now, cx.out)
+            || self.fits_in_reserve(queue_effect(spec, session), cx.out)
         {
             demands & !gate::MEMORY
         } else {

@@ -157,7 +157,7 @@ impl Node {
             let taken = self.commit_taking(session.db, call.request.args, call.raw);
             session.written.offset = Some(self.stream.end());
             if queue_effect == QueueEffect::Consumes {
-                self.memory.reserve_mut().on_consumed(cx.now.mono);
+                self.memory.reserve_mut().on_consumed();
             }
             if self.files.aof().is_on() && self.stream.is_final() {
                 let key = spec.one_key.then_some(call.request.hash);

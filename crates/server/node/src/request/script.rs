@@ -104,7 +104,7 @@ impl Node {
             demands |= gate::FRESH;
         }
         // Its commands are checked one by one too.
-        if !short || self.fits_in_reserve(QueueEffect::None, cx.now, cx.out) {
+        if !short || self.fits_in_reserve(QueueEffect::None, cx.out) {
             demands &= !gate::MEMORY;
         }
         let passed = self.check_gates(command::get(CommandId::Eval), session, demands);

@@ -90,7 +90,7 @@ impl<'c> ScriptHost<'c> {
         if self.run.rules.oom
             && !self.run.wrote
             && spec.flags.has(flag::DENYOOM)
-            && !self.node.fits_in_reserve(QueueEffect::of(spec), self.now, self.out)
+            && !self.node.fits_in_reserve(QueueEffect::of(spec), self.out)
         {
             return Err("OOM command not allowed when used memory > 'maxmemory'.".into());
         }

@@ -18,7 +18,6 @@ fn with_full_queue(is_deployment: bool) -> Deployment {
     let fill = "for i = 1, 1000 do redis.call('lpush', 'jobs', string.rep('j', 1000)) end";
     assert_eq!(d.ask_words(0, &[b"EVAL", fill.as_bytes(), b"0"]), "(null)");
     assert_eq!(d.ask(0, "CONFIG SET maxmemory 500000"), "OK");
-    assert_eq!(d.ask(0, "LPUSH jobs j"), OOM);
     d
 }
 
@@ -52,18 +51,24 @@ fn a_job_is_moved_and_acknowledged_only_in_a_deployment() {
 }
 
 #[test]
-fn a_popped_job_is_recorded_while_no_job_is_added() {
+fn a_worker_can_write_once_a_job_has_been_popped_or_refused() {
+    for queue_command in ["BRPOP jobs 1", "LPUSH jobs j"] {
+        let mut d = with_full_queue(true);
+        let record = ["ZADD index 1 job", "HSET unacked job j"];
+        assert_eq!(d.ask(0, "RPOP empty"), "(null)");
+        assert!(transaction(&mut d, &record).starts_with("-EXECABORT"));
+        d.ask(0, queue_command);
+        assert_eq!(transaction(&mut d, &record), ":1 :1", "{queue_command}");
+    }
+}
+
+#[test]
+fn no_job_is_added() {
     let mut d = with_full_queue(true);
-    let record = ["ZADD index 1 job", "HSET unacked job j"];
-    assert_eq!(d.ask(0, "RPOP empty"), "(null)");
-    assert!(transaction(&mut d, &record).starts_with("-EXECABORT"));
-    d.ask(0, "BRPOP jobs 1");
-    assert_eq!(transaction(&mut d, &record), ":1 :1");
+    d.ask(0, "RPOP jobs");
+    assert_eq!([d.ask(0, "LPUSH jobs j"), d.ask(0, "XADD events * f v")], [OOM; 2]);
     assert!(transaction(&mut d, &["SADD queues jobs", "LPUSH jobs j"]).starts_with("-EXECABORT"));
-    assert_eq!(d.ask(0, "XADD events * f v"), OOM);
     assert!(script(&mut d, "redis.call('lpush', 'jobs', 'j')").contains("OOM"));
-    d.world.run_for(Span::secs(5));
-    assert_eq!(d.ask(0, "SET key value"), OOM);
 }
 
 #[test]
