@@ -10,10 +10,10 @@ mod kinds;
 pub(crate) use kept::Budget;
 pub(crate) use kinds::{Blocking, Kind, kinds_of};
 
-use crate::client_state::{ClientState, Disconnect};
+use crate::client_state::{ClientState, Disconnect, find_command};
 use crate::greeting::ConnectionName;
 use crate::subscriber::MAX_HELD;
-use crate::suspicion::{FATAL_REQUEST, Suspicion};
+use crate::suspicion::{FATAL_REQUEST, Suspicion, has_costly_command};
 use connector::ReturnedClient;
 use kept::KeptRequests;
 use kinds::may_block;
@@ -486,14 +486,21 @@ impl Resumption {
 
     /// The server has closed the connection, possibly because one of the requests has crashed it.
     pub(crate) fn on_closed_by_server(&mut self, state: &ClientState, now: Instant) {
-        // The requests behind a blocking command have not begun.
-        let is_blocked = self.history.last_blocking > state.answered();
-        if !state.awaits_replies() || is_blocked || self.is_interrupted() {
+        if self.is_interrupted() {
             return;
         }
         let mut suspicion = self.suspicion(state);
-        suspicion.on_closed(self.kept.iter(), now.since(self.waiting_since));
-        self.suspects = Some(Suspects { last_request: state.sent(), closed_at: now, suspicion });
+        // The requests behind a blocking command have not begun.
+        let has_begun = |request: &&[u8]| !find_command(request).is_some_and(may_block);
+        let mut begun = Vec::from_iter(self.kept.after(state.answered()).take_while(has_begun));
+        if let Some(last) = begun.iter().rposition(|request| has_costly_command(request)) {
+            begun.truncate(last + 1);
+        }
+        if !begun.is_empty() {
+            let last_request = state.answered() + begun.len() as u64;
+            suspicion.on_closed(begun.into_iter(), now.since(self.waiting_since));
+            self.suspects = Some(Suspects { last_request, closed_at: now, suspicion });
+        }
     }
 
     /// The client has a connection again. `refused_at`: when a server last refused one.

@@ -55,7 +55,7 @@ impl Suspicion {
 }
 
 /// A transaction is one request with several commands.
-fn has_costly_command(mut request: &[u8]) -> bool {
+pub(crate) fn has_costly_command(mut request: &[u8]) -> bool {
     let mut commands = std::iter::from_fn(|| {
         let len = StreamScanner::default().advance(request).ok()??;
         request.split_off(..len)

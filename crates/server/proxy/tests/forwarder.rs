@@ -509,6 +509,7 @@ fn a_request_that_may_crash_servers_is_not_carried_to_all_of_them() {
     assert_eq!(servers_that_get("GET a; KEYS *", 300, true), 1);
     assert_eq!(servers_that_get("LRANGE l 0 -1", 1, true), 2);
     assert_eq!(servers_that_get("GET a", 300, true), 3);
+    assert_eq!(servers_that_get("KEYS *; XREAD STREAMS s 1", 300, true), 1);
     assert_eq!(servers_that_get("XREAD BLOCK 0 STREAMS s 1; KEYS *", 300, true), 5);
     assert_eq!(servers_that_get("LRANGE l 0 -1", 300, false), 5);
 }

@@ -102,6 +102,12 @@ impl KeptRequests {
         let lengths = self.requests.iter().map(|(len, _)| *len as usize).chain([self.incomplete]);
         lengths.filter_map(move |len| rest.split_off(..len))
     }
+
+    /// The complete requests after the one with this number.
+    pub(super) fn after(&mut self, request: u64) -> impl Iterator<Item = &[u8]> {
+        let (skipped, complete) = (request.saturating_sub(self.forgotten), self.requests.len());
+        self.iter().take(complete).skip(skipped as usize)
+    }
 }
 
 impl Drop for KeptRequests {
