@@ -36,6 +36,8 @@ pub(crate) struct LongReads {
     /// The KEYS command that the keyspace is listing for, unless its client has left.
     listing: Option<LongRead>,
     is_listing: bool,
+    /// The ticks of the stopwatch that its steps have taken.
+    listing_ticks: u64,
     /// The KEYS commands behind it, which have not taken effect yet.
     queued_listings: VecDeque<DelayedRequest>,
     /// `long_reads`.
@@ -130,9 +132,15 @@ impl LongReads {
         self.listing.is_some()
     }
 
-    pub(crate) fn end_listing(&mut self) -> Option<LongRead> {
+    pub(crate) fn count_listing(&mut self, ticks: u64) {
+        self.listing_ticks += ticks;
+    }
+
+    /// Ends the listing at these ticks. Its user is not charged for the time between the steps.
+    pub(crate) fn end_listing(&mut self, ticks: u64) -> Option<LongRead> {
         self.is_listing = false;
-        self.listing.take()
+        let started = ticks - std::mem::take(&mut self.listing_ticks);
+        self.listing.take().map(|read| LongRead { started, ..read })
     }
 
     pub(crate) fn queue_listing(&mut self, request: DelayedRequest) {

@@ -31,6 +31,7 @@ pub struct KeyListing {
     next: Position,
     /// The matching keys that have changed ahead of the walk.
     changed: BTreeSet<(Position, Vec<u8>)>,
+    changed_bytes: usize,
     found: FoundKeys,
 }
 
@@ -42,6 +43,7 @@ struct FoundKeys {
     expired: Expired,
     count: usize,
     parts: Vec<Splice>,
+    parts_bytes: usize,
     tail: Vec<u8>,
 }
 
@@ -54,13 +56,27 @@ impl KeyListing {
             unlisted: keyspace.unlisted_slots(),
             next: Position::default(),
             changed: BTreeSet::new(),
-            found: FoundKeys { pattern, now, expired, count: 0, parts: vec![], tail: vec![] },
+            changed_bytes: 0,
+            found: FoundKeys {
+                pattern,
+                now,
+                expired,
+                count: 0,
+                parts: vec![],
+                parts_bytes: 0,
+                tail: vec![],
+            },
         }
     }
 
     /// Whether the walk has passed all keys.
     pub fn is_complete(&self) -> bool {
         self.next.slot >= if self.unlisted.is_some() { SLOTS } else { 1 }
+    }
+
+    /// The memory that it has taken.
+    pub(crate) fn bytes(&self) -> usize {
+        self.changed_bytes + self.found.parts_bytes + self.found.tail.capacity()
     }
 
     fn is_listed(&self, slot: usize) -> bool {
@@ -83,6 +99,7 @@ impl KeyListing {
             };
             let passed = self.changed.extract_if(..(self.next, Vec::new()), |_| true);
             let passed = BTreeSet::from_iter(passed.map(|(_, key)| key));
+            self.changed_bytes -= passed.iter().map(|key| changed_bytes(key)).sum::<usize>();
             table.each_in_segment(hash, |entry| {
                 keys_left = keys_left.saturating_sub(1);
                 if self.found.matches(entry.key()) && !passed.contains(entry.key()) {
@@ -98,12 +115,11 @@ impl KeyListing {
         let slot = if self.unlisted.is_some() { usize::from(wire::slot::slot(key)) } else { 0 };
         let position = Position { slot, hash: hash.0 };
         let is_ahead = db == self.db && position >= self.next && self.is_listed(slot);
-        if is_ahead
-            && self.found.matches(key)
-            && self.changed.insert((position, key.to_vec()))
-            && let Some(entry) = old
-        {
-            self.found.add(entry);
+        if is_ahead && self.found.matches(key) && self.changed.insert((position, key.to_vec())) {
+            self.changed_bytes += changed_bytes(key);
+            if let Some(entry) = old {
+                self.found.add(entry);
+            }
         }
     }
 
@@ -115,6 +131,11 @@ impl KeyListing {
         Reply::new(&mut head, Protocol::Resp2).array(found.count);
         SplicedReply { head, parts: found.parts }
     }
+}
+
+/// The memory of a changed key. The nodes of the tree may be half empty.
+fn changed_bytes(key: &[u8]) -> usize {
+    2 * size_of::<(Position, Vec<u8>)>() + key.len()
 }
 
 impl FoundKeys {
@@ -139,6 +160,7 @@ impl FoundKeys {
         if !self.tail.is_empty() {
             let (bytes, range) = (Arc::from(&self.tail[..]), 0..self.tail.len());
             self.parts.push(Splice { at: 0, bytes, range });
+            self.parts_bytes += self.tail.len();
             self.tail.clear();
         }
     }

@@ -125,6 +125,10 @@ impl Snapshot {
         self.listing.as_deref_mut()
     }
 
+    pub(crate) fn listing_bytes(&self) -> usize {
+        self.listing.as_ref().map_or(0, |listing| listing.bytes())
+    }
+
     pub(crate) fn replace_listing(
         &mut self,
         listing: Option<Box<KeyListing>>,

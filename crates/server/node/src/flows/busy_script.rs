@@ -22,6 +22,7 @@ impl Node {
         if self.snapshot.is_running() {
             self.advance_snapshot(units, now, out);
         }
+        self.continue_key_listing(units.max(1), now, out);
         if !self.scripting.holds_everything() {
             self.serve_during_script(units, now, out);
         }

@@ -94,24 +94,33 @@ impl Node {
     /// Continues the running KEYS command, and starts the next one after it.
     #[inline]
     pub(crate) fn advance_key_listing(&mut self, units: u32, now: Now, out: &mut Out) {
-        if self.long_reads.is_listing() {
-            self.list_keys(units as usize * KEYS_PER_UNIT, now, out);
-        }
+        self.continue_key_listing(units, now, out);
         while let Some(request) = self.long_reads.next_listing() {
             self.run_held(&request, Awaited::LongRead, now, out);
         }
     }
 
+    /// Continues the running KEYS command. It is older than any running script, whose writes it
+    /// therefore does not show.
+    #[inline]
+    pub(crate) fn continue_key_listing(&mut self, units: u32, now: Now, out: &mut Out) {
+        if self.long_reads.is_listing() {
+            self.list_keys(units as usize * KEYS_PER_UNIT, now, out);
+        }
+    }
+
     #[cold]
     fn list_keys(&mut self, keys: usize, now: Now, out: &mut Out) {
+        let began = out.ticks();
         let is_complete = self.data.keyspace.advance_listing(keys);
+        self.long_reads.count_listing(out.ticks() - began);
         let is_wanted = self.long_reads.is_listing_awaited() && self.free_memory(out) != Some(0);
         if !is_complete && is_wanted {
             return out.more_work(LISTING_PERCENT);
         }
         let listing = self.data.keyspace.take_listing().filter(|_| is_complete);
         let refusal = || SplicedReply { head: LISTING_TOO_LARGE.into(), parts: Vec::new() };
-        if let Some(read) = self.long_reads.end_listing() {
+        if let Some(read) = self.long_reads.end_listing(out.ticks()) {
             self.send_long_reply(
                 &read,
                 listing.map_or_else(refusal, KeyListing::into_reply),

@@ -177,3 +177,23 @@ fn the_keys_command_of_a_client_that_has_left_makes_room_for_the_next() {
     assert!(replies(&leaving).is_empty());
     assert_eq!(replies(&staying)[1], "key:7777");
 }
+
+#[test]
+fn keys_commands_end_while_long_scripts_follow_each_other() {
+    let mut d = with_many_keys();
+    let [first, second, one, other] = [(); 4].map(|()| d.sent(0, "PING"));
+    let script = b"redis.call('incr', 'key:x') for i = 1, 3000000 do end";
+    let scripts = crate::deployment::request(&[b"EVAL", script, b"0"]).repeat(40);
+    d.world.pause(d.machines[0]);
+    for client in [&first, &second] {
+        say(client, "KEYS k?y:7777");
+    }
+    d.world.run_for(Span::millis(10));
+    for client in [&one, &other] {
+        client.borrow_mut().outgoing.push_back(scripts.clone());
+    }
+    d.world.run_for(Span::millis(10));
+    d.world.resume(d.machines[0]);
+    assert!(d.world.run_until(Span::secs(1), |_| one.borrow().replies.len() > 30));
+    assert_eq!([first, second].map(|client| replies(&client).pop().unwrap()), ["key:7777"; 2]);
+}

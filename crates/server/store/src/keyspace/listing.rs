@@ -19,6 +19,11 @@ impl Keyspace {
         is_complete
     }
 
+    /// The memory that the listing has taken. No key is evicted for it.
+    pub fn listing_bytes(&self) -> u64 {
+        self.snapshot.listing_bytes() as u64
+    }
+
     /// Ends the listing, complete or not.
     pub fn take_listing(&mut self) -> Option<KeyListing> {
         self.snapshot.replace_listing(None).map(|listing| *listing)
