@@ -4,7 +4,7 @@ use crate::support::dashboard::{doctor, local};
 use crate::support::metrics::Monitored;
 use anyhow::ensure;
 use std::time::{Duration, Instant};
-use testkit::client::Client;
+use testkit::client::{Client, requests};
 use testkit::connection::Connection;
 use testkit::deployment::{TOPOLOGIES, connect, expect};
 use testkit::{Deployment, Outcome, TIMEOUT, Writers, holdfast_command, retry};
@@ -55,4 +55,14 @@ fn a_limit_that_is_set_on_one_server_paces_the_clients_of_a_proxy_port() {
         }
         assert!(began.elapsed() > Duration::from_millis(450), "{:?}", began.elapsed());
     }
+}
+
+#[test]
+fn a_paced_client_that_sends_and_leaves_loses_no_request() {
+    let monitored = Monitored::with(&[]);
+    let mut client = monitored.server.client();
+    let limit = "default requests-per-second 50";
+    assert_eq!(client.call(&["CONFIG", "SET", "user-limits", limit]), "+OK");
+    let replies = client.exchange(&requests(["INCR counter"; 20]));
+    assert!(replies.contains(":20"), "{replies}");
 }

@@ -80,7 +80,9 @@ fn is_paced(spec: &Command) -> bool {
     let uses_data =
         [flag::WRITE, flag::READONLY, flag::MAY_REPLICATE].map(|bit| spec.flags.has(bit));
     let is_script = matches!(spec.id, CommandId::Eval | CommandId::Evalsha | CommandId::Fcall);
-    (uses_data.contains(&true) || is_script) && spec.id != CommandId::RestoreAsking
+    let is_internal =
+        spec.id == CommandId::RestoreAsking || spec.parent == Some(CommandId::Deployment);
+    (uses_data.contains(&true) || is_script) && !is_internal
 }
 
 /// Returns the gates that a command must pass.
@@ -125,6 +127,7 @@ mod tests {
         assert_eq!(of(CommandId::Get) & WRITE, 0);
         assert_eq!(of(CommandId::Set) & (WRITE | MEMORY), WRITE | MEMORY);
         assert_eq!(of(CommandId::Del) & MEMORY, 0);
+        assert_eq!(of(CommandId::DeploymentReplies) & LIMITED, 0);
         assert_eq!(of(CommandId::Exec) & QUEUED, 0);
         assert_eq!(of(CommandId::Ping) & UNSUBSCRIBED, 0);
         assert_ne!(of(CommandId::Publish) & of(CommandId::PubsubNumpat) & UNSUBSCRIBED, 0);

@@ -318,6 +318,8 @@ pub struct Label {
 /// A session's per-connection flags.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Modes {
+    /// Its connection has ended, and only its script or transaction is still running.
+    pub has_left: bool,
     /// READONLY: a cluster replica may serve reads.
     pub readonly: bool,
     /// Which replies it wants.

@@ -55,6 +55,11 @@ impl UserLimits {
             let value = value.parse().ok().filter(|value: &NonZeroU32| value.get() <= most);
             *field = Some(value.ok_or_else(|| format!("{name} must be between 1 and {most}"))?);
         }
+        if limits.of(b"default").is_some_and(|limit| limit.connections.is_some()) {
+            let why = "connections cannot limit the user default, which other users' connections \
+                       have until they log in. Use maxclients";
+            return Err(why.into());
+        }
         Ok(limits)
     }
 }
@@ -98,6 +103,7 @@ mod tests {
             ("web cpu 5", "'cpu' is not one of the limits cpu-percent, requests-per-second"),
             ("web cpu-percent 101", "cpu-percent must be between 1 and 100"),
             ("web connections 0", "connections must be between 1 and"),
+            ("default connections 9", "cannot limit the user default"),
             ("web command-ms 1s", "command-ms must be between 1 and"),
         ] {
             let error = normalise("", &[text]).unwrap_err();

@@ -4,7 +4,7 @@
 //! changes its account or ends, and for INFO, so a request pays nothing for it.
 
 use crate::statistics::{Field, Statistics};
-use machine::{ConnId, Out};
+use machine::Out;
 use session::Session;
 use std::collections::BTreeMap;
 use wire::percent::{self, AsciiSet, CONTROLS};
@@ -20,7 +20,8 @@ const SEPARATORS: &AsciiSet = &CONTROLS.add(b',').add(b'=').add(b'%');
 #[derive(Default)]
 pub(crate) struct Usage {
     accounts: BTreeMap<Owner, Account>,
-    connections: BTreeMap<ConnId, Connection>,
+    /// By client ID.
+    connections: BTreeMap<u64, Connection>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +38,8 @@ struct Account {
 
 struct Connection {
     owner: Owner,
+    /// The owner has another name if this one has found no room.
+    name: String,
     /// The session's work that is in an account already.
     counted: Work,
 }
@@ -76,14 +79,14 @@ impl Usage {
     pub(crate) fn assign(&mut self, session: &Session, out: &Out) -> bool {
         let (user, name) = (session.user().name(), &session.label.name);
         let name = &name[..name.floor_char_boundary(MAX_NAME_LEN)];
-        let former = self.connections.get(&session.conn).map(|connection| &connection.owner);
-        let is_same_user = former.is_some_and(|owner| owner.user == user);
+        let former = self.connections.get(&session.id);
+        let is_same_user = former.is_some_and(|own| own.owner.user == user);
         if session.is_authenticated() && is_same_user && former.is_some_and(|own| own.name == name)
         {
             return false;
         }
         self.remove(session, out);
-        if !session.is_authenticated() {
+        if !session.is_authenticated() || session.modes.has_left {
             return false;
         }
         let mut owner = Owner { user: user.into(), name: name.into() };
@@ -91,8 +94,8 @@ impl Usage {
             owner.name = OTHER_NAMES.into();
         }
         self.accounts.entry(owner.clone()).or_default().connections += 1;
-        self.connections
-            .insert(session.conn, Connection { owner, counted: Work::of(session, out) });
+        let connection = Connection { owner, name: name.into(), counted: Work::of(session, out) };
+        self.connections.insert(session.id, connection);
         !is_same_user
     }
 
@@ -110,7 +113,7 @@ impl Usage {
     /// Takes a session out of its account.
     pub(crate) fn remove(&mut self, session: &Session, out: &Out) {
         self.count(session, out);
-        let connection = self.connections.remove(&session.conn);
+        let connection = self.connections.remove(&session.id);
         if let Some(account) = connection.and_then(|own| self.accounts.get_mut(&own.owner)) {
             account.connections -= 1;
         }
@@ -118,7 +121,7 @@ impl Usage {
 
     /// Brings a session's account up to date.
     pub(crate) fn count(&mut self, session: &Session, out: &Out) {
-        if let Some(connection) = self.connections.get_mut(&session.conn)
+        if let Some(connection) = self.connections.get_mut(&session.id)
             && let Some(account) = self.accounts.get_mut(&connection.owner)
         {
             let work = Work::of(session, out);

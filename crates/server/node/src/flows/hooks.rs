@@ -43,6 +43,7 @@ impl Node {
             subscriptions.leave(session);
             tracking.end(session);
             usage.remove(session, out);
+            session.modes.has_left = true;
             isolation.on_closed(session, why, now.mono);
         }
         if scripting.is_of(conn)

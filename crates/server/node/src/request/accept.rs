@@ -46,11 +46,7 @@ impl Node {
             session.modes.tls = self.listeners.uses_tls(listener)
                 || self.config.port == 0 && self.config.tls.port > 0
                 || listener == Token::IN_PROCESS && self.config.proxy_transport().connects_with_tls;
-            if let Err(error) = self.note_identity(&mut session, out) {
-                out.queue(conn, format!("-{error}\r\n").as_bytes());
-                out.close_after_flush(conn);
-                session.closing = true;
-            }
+            self.note_identity(&mut session, out);
             self.sessions.put_back(session);
         }
     }

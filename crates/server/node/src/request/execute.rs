@@ -653,7 +653,9 @@ impl Node {
             self.note_login(session, cx.now);
             self.keep_login(id, args, session);
         }
-        if let Err(error) = self.note_identity(session, cx.out) {
+        if self.note_identity(session, cx.out)
+            && let Err(error) = self.admit_login(session, cx.out)
+        {
             self.discard_reply(start, cx);
             Reply::new(cx.buffer, session.protocol).error(&error);
             session.closing = true;

@@ -1,11 +1,13 @@
 //! Attributes the requests to their users, and enforces `user-limits`.
 
 use super::{Call, RequestContext};
+use crate::memory::QueueEffect;
 use crate::node::Node;
 use config::UserLimit;
-use machine::{Now, Out, Span};
+use machine::{Action, Now, Out, Span};
 use session::{Awaited, Session, gate};
-use wire::command::Command;
+use wire::command::{Command, CommandId, flag};
+use wire::sentinel::HELLO_CHANNEL;
 
 /// The most waiting requests that run in one event-loop iteration.
 const MAX_RELEASED: usize = 64;
@@ -20,17 +22,22 @@ impl Node {
         self.config.clients.user_limits.of(session.user().name())
     }
 
-    /// A session may have another user or name. Returns an error if it is one connection too many
-    /// for its user, and has to be closed.
-    pub(crate) fn note_identity(&mut self, session: &mut Session, out: &Out) -> Result<(), String> {
-        let is_new = self.usage.assign(session, out);
-        let user = session.user().name();
-        let limit = self.config.clients.user_limits.of(user);
+    /// A session may have another user or name. Returns whether it is new to its user.
+    pub(crate) fn note_identity(&mut self, session: &mut Session, out: &Out) -> bool {
+        let limit = self.config.clients.user_limits.of(session.user().name());
+        session.set_closed(gate::LIMITED, limit.is_some());
+        self.usage.assign(session, out)
+    }
+
+    /// Returns an error if a session that has just logged in is one connection too many for its
+    /// user, and has to be closed.
+    pub(super) fn admit_login(&mut self, session: &Session, out: &Out) -> Result<(), String> {
         // The servers of a deployment must always be able to reach each other.
         let is_exempt = session.modes.is_own_user && self.is_member();
-        let most = limit.and_then(|limit| limit.connections).filter(|_| is_new && !is_exempt);
-        let exceeded = most.filter(|most| self.usage.connections_of(user) > u64::from(most.get()));
-        session.set_closed(gate::LIMITED, limit.is_some());
+        let most = self.user_limit(session).and_then(|limit| limit.connections);
+        let user = session.user().name();
+        let exceeded = most
+            .filter(|most| !is_exempt && self.usage.connections_of(user) > u64::from(most.get()));
         let Some(most) = exceeded else { return Ok(()) };
         self.usage.remove(session, out);
         self.statistics.rejected_connections += 1;
@@ -62,14 +69,20 @@ impl Node {
         spec: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
-        cx: &RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> bool {
         // A blocking command was counted when it arrived.
         let is_paced = self.specs[spec.id as usize].demands & gate::LIMITED != 0
-            && self.blocking.waited().is_none();
+            && self.blocking.waited().is_none()
+            && !is_sentinel_hello(spec, call);
         let Some(limit) = self.user_limit(session).filter(|_| is_paced) else { return false };
         if self.user_pacing.admit(session.user().name(), limit, cx.now.mono) {
             return false;
+        }
+        // The end of the input waits, so that a client that sends and leaves loses no request. A
+        // consumer that has left must not take an element, and a blocked one must be seen to leave.
+        if QueueEffect::of(spec) != QueueEffect::Consumes && !spec.flags.has(flag::BLOCKING) {
+            cx.out.act(Action::PauseReads { conn: session.conn });
         }
         let request = self.keep(spec, session, call, Awaited::UserLimit);
         self.user_pacing.hold(session.user().name(), request);
@@ -92,4 +105,9 @@ impl Node {
             self.usage.count(session, out);
         }
     }
+}
+
+/// A Sentinel's PING would queue behind its hello, and it would mark this server as down.
+fn is_sentinel_hello(spec: &Command, call: &Call<'_>) -> bool {
+    spec.id == CommandId::Publish && call.request.args[1] == HELLO_CHANNEL.as_bytes()
 }

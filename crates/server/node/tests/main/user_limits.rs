@@ -1,6 +1,6 @@
 //! `INFO clientstats` shows who causes the load, and `user-limits` bounds it.
 
-use crate::deployment::{Client, Deployment, line, replies, say};
+use crate::deployment::{Client, Deployment, line, replies, request, say};
 use crate::long_reads::fill;
 use machine::Span;
 
@@ -137,4 +137,30 @@ fn a_command_over_its_time_gets_an_error_and_changes_nothing() {
     assert!(reply.starts_with("-ERR Script stopped after the 1 ms that user-limits"), "{reply}");
     assert_eq!(d.ask(0, "EXISTS result"), ":0");
     assert_eq!(d.ask(0, "SUNIONSTORE result s"), ":25000");
+}
+
+#[test]
+fn a_sentinels_hello_does_not_wait() {
+    let mut d = with_limits("batch requests-per-second 1");
+    let client = log_in(&mut d);
+    assert_eq!(ask(&mut d, &client, "INCR n"), ":1");
+    assert_eq!(ask(&mut d, &client, "PUBLISH __sentinel__:hello text"), ":0");
+}
+
+#[test]
+fn the_script_of_a_client_that_has_left_is_no_connection() {
+    let mut d = with_limits("");
+    assert_eq!(d.ask(0, "CONFIG SET busy-reply-threshold 20"), "OK");
+    let client = log_in(&mut d);
+    let endless = request(&[b"EVAL", b"while true do end", b"0"]);
+    let parts = [line("MULTI"), endless, line("CLIENT SETNAME late"), line("INCR n"), line("EXEC")];
+    client.borrow_mut().outgoing.extend(parts);
+    d.world.run_for(Span::millis(200));
+    client.borrow_mut().disconnect = true;
+    d.world.run_for(Span::millis(20));
+    assert_eq!(d.ask(0, "SCRIPT KILL"), "OK");
+    d.world.run_for(Span::millis(200));
+    assert_eq!(d.ask(0, "GET n"), "1");
+    assert!(account(&mut d, "user=batch,name=,").unwrap().starts_with("connections=0,"));
+    assert_eq!(account(&mut d, "user=batch,name=late,"), None);
 }
