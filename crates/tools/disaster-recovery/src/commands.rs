@@ -75,8 +75,9 @@ impl Plan {
         // Interrupted runs may have left IDs of which none supersedes the other.
         let is_behind = server.deployment.is_some_and(|id| id.0 != self.generation.nonce);
         // Such a server would resume in a shard that has been superseded, or is about to be.
-        let is_undecided =
-            self.shards.iter().any(|shard| !shard.is_possible() && shard.copies.contains(&index));
+        let mut undecided =
+            self.shards.iter().filter(|shard| !shard.is_possible() && !shard.is_settled);
+        let is_undecided = undecided.any(|shard| shard.copies.contains(&index));
         if (is_behind || !unaware.is_empty())
             && !is_undecided
             && !self.steps.iter().any(is_entering)

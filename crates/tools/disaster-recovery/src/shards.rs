@@ -36,6 +36,8 @@ pub struct ShardPlan {
     pub outsiders: Vec<usize>,
     /// What ends the outage.
     pub action: Action,
+    /// Its primary is confirmed, and has no rival. At most it lacks replicas.
+    pub(crate) is_settled: bool,
 }
 
 /// What ends an outage.
@@ -176,6 +178,7 @@ impl<'s> Survey<'s> {
             superseded,
             outsiders,
             action,
+            is_settled: rival.is_none() && group.view.is_some_and(|own| own.is_serving),
         };
         copies.sort_by_key(|index| {
             Reverse((plan.progress(*index, servers), servers[*index].is_primary))

@@ -60,6 +60,16 @@ fn a_second_run_takes_in_what_the_first_has_left_although_that_has_a_higher_offs
 }
 
 #[test]
+fn a_recovered_shard_without_replicas_enters_the_generation_of_a_second_run() {
+    let recovered = "lossless:blocked lossless_supersedes:other deployment_id:00000000000000bb \
+        deployment_former_ids:00000000000000aa";
+    let left = "deployment_id:00000000000000aa lossless_superseded:recovery";
+    let cluster = servers(&[(left, BLOCKED), (recovered, RECOVERED)]);
+    let expected = ["s0 LOSSLESS RECOVER 2.cc KEEP", "s1 LOSSLESS RECOVER 2.cc"];
+    assert_eq!(commands(&cluster, LOST), expected);
+}
+
+#[test]
 fn a_superseded_copy_is_kept_if_the_later_generation_has_lost_its_data() {
     let emptied = "lossless:lost lossless_in_sync:0 lossless_serving:0";
     let set = servers(&[("master_repl_offset:9", BLOCKED), (emptied, RECOVERED)]);
