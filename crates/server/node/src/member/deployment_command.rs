@@ -242,8 +242,9 @@ impl Node {
 
     /// Takes the witnesses of another member's shard, if this server has none. A restart loses the
     /// list that the manager has sent, and a paused manager does not send it again.
-    pub(super) fn borrow_witnesses(&mut self, now: Now) {
-        if !self.config.lossless.addresses().is_empty() {
+    pub(crate) fn borrow_witnesses(&mut self, now: Now) {
+        let needs_shard = self.member.mode().is_lossless() && !self.member.is_enrolled();
+        if !needs_shard || !self.config.lossless.addresses().is_empty() {
             return;
         }
         let (own, manager) = (self.own_report(now), &self.member.get().manager);

@@ -82,6 +82,7 @@ impl Node {
         let mut import = SlotImport::new(offer, self.data.keyspace.migration.flushes, now.mono);
         import.attach(conn, now.mono);
         self.slot_import = Some(Box::new(import));
+        self.borrow_witnesses(now);
         Ok(("OK", true))
     }
 
