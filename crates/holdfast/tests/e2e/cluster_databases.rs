@@ -14,15 +14,6 @@ fn cluster() -> Up {
     Up::with(&["--cluster-databases", "4"])
 }
 
-impl Up {
-    /// Runs `holdfast cluster reshard` from one node to another.
-    pub(crate) fn reshard(&self, from: u16, to: u16, options: &[&str]) -> Outcome {
-        let [from, to] = [from, to].map(|node| self.query(node, &["cluster", "myid"]));
-        let mut command = holdfast_command(&["cluster", "reshard", &at(self.port), "--yes"]);
-        Outcome::of(command.args(["--from", from.trim(), "--to", to.trim()]).args(options))
-    }
-}
-
 fn connect(cluster: &Up, db: usize) -> Client {
     let mut client = Client::connect(cluster.port + 500);
     client.ok(&format!("SELECT {db}"));

@@ -58,6 +58,8 @@ mod redis_cli;
 mod replica_divergence;
 mod replication;
 mod replies;
+#[path = "../support/reshard.rs"]
+mod reshard;
 mod restart;
 mod restricted_users;
 mod safe_stop;

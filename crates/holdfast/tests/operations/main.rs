@@ -7,6 +7,8 @@ mod backup_log;
 mod deployment;
 mod lossless_tools;
 mod mirror;
+#[path = "../support/reshard.rs"]
+mod reshard;
 #[expect(dead_code, reason = "the peer tests use all fixtures")]
 #[path = "../support/mod.rs"]
 mod support;

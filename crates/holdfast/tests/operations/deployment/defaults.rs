@@ -1,7 +1,7 @@
 //! What a deployment guarantees with only a name, peers and a password.
 
 use testkit::client::request;
-use testkit::deployment::{Deployment, connect, expect, query};
+use testkit::deployment::{Deployment, PASSWORD, connect, expect, query};
 use testkit::{Outcome, Server, TestDir, holdfast_command, wait_until};
 
 /// Kills all servers at the same instant, and starts them again.
@@ -57,7 +57,7 @@ fn a_primary_without_replicas_acknowledges_no_write() {
     expect(primary, "INFO replication", "min_slaves_good_slaves:0");
     assert!(connect(primary).line("SET a 1").starts_with("-NOREPLICAS"));
     expect(primary, "INFO replication", "lossless_copies:2");
-    expect(other, &format!("CONFIG SET masterauth {}", super::PASSWORD), "OK");
+    expect(other, &format!("CONFIG SET masterauth {PASSWORD}"), "OK");
     expect(primary, "SET a 1", "OK");
 }
 

@@ -4,7 +4,9 @@ use rustix::process::Signal;
 use std::collections::BTreeSet;
 use testkit::client::{Client, items, show};
 use testkit::connection::{Connection, field};
-use testkit::deployment::{Deployment, PROXY_OFFSET, TWO_SHARDS, connect, expect, peers, query};
+use testkit::deployment::{
+    Deployment, PASSWORD, PROXY_OFFSET, TWO_SHARDS, connect, expect, peers, query,
+};
 use testkit::{Server, until, wait_until};
 
 /// From a `proxy-port` to the `proxy-read-port` of the same server.
@@ -30,7 +32,7 @@ impl Iteration {
         let line = format!("{} {} COUNT 100", self.command, self.cursor);
         let reply = until("a step", || {
             let mut connection = Connection::open(port).ok()?;
-            connection.ask(&format!("AUTH {}", super::PASSWORD)).ok()?;
+            connection.ask(&format!("AUTH {PASSWORD}")).ok()?;
             connection.call(&line).ok().filter(|reply| !show(reply).starts_with('-'))
         });
         let [cursor, elements] = <[_; 2]>::try_from(items(reply)).expect("a cursor and elements");
@@ -176,8 +178,7 @@ fn a_scan_waits_at_a_slot_that_migrates_key_by_key() {
     let (source_id, target_id) = (source.line("CLUSTER MYID"), target.line("CLUSTER MYID"));
     let migrate = |source: &mut Client, numbers: std::ops::Range<usize>| {
         let keys: String = numbers.map(|number| format!(" e:{number}{{a}}")).collect();
-        let line =
-            format!("MIGRATE 127.0.0.1 {} - 0 5000 AUTH {} KEYS{keys}", ports[1], super::PASSWORD);
+        let line = format!("MIGRATE 127.0.0.1 {} - 0 5000 AUTH {PASSWORD} KEYS{keys}", ports[1]);
         assert_eq!(
             source.call(&Vec::from_iter(line.split(' ').map(|word| word.trim_matches('-')))),
             "+OK"
