@@ -54,13 +54,6 @@ pub(super) const ROWS: &[Directive] = &[
     .shared(),
     supported("script-time-limit", Kind::Int(0, INT), "0", slot!(clients.script_limit)).shared(),
     supported(
-        "user-limits",
-        Kind::Special(crate::user_limits::normalise),
-        "",
-        slot!(clients.user_limits),
-    )
-    .shared(),
-    supported(
         "slowlog-log-slower-than",
         Kind::Int(-1, i64::MAX),
         "10000",
@@ -73,6 +66,13 @@ pub(super) const ROWS: &[Directive] = &[
         Kind::Int(0, i64::MAX),
         "1000000",
         slot!(clients.tracked_keys),
+    )
+    .shared(),
+    supported(
+        "user-limits",
+        Kind::Special(crate::user_limits::normalise),
+        "",
+        slot!(clients.user_limits),
     )
     .shared(),
 ];
