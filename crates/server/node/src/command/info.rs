@@ -56,7 +56,9 @@ impl Node {
         let mut text = String::new();
         for (name, by_default) in SECTIONS {
             let exists = name != "deployment" || self.config.is_declared();
-            if exists && (all || named(name) || (default && by_default)) {
+            // Tools that read all sections expect those of Redis.
+            let is_in_all = all && name != "clientstats";
+            if exists && (is_in_all || named(name) || (default && by_default)) {
                 if !text.is_empty() {
                     text.push_str("\r\n");
                 }

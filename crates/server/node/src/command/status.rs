@@ -31,7 +31,7 @@ impl Node {
         let not_ready = self.not_ready(now);
         let mut status = Status { not_ready, local_only, private_only, ..Status::default() };
         if detail == Detail::Statistics {
-            status.fields = self.info(&[b"all"], None, now, out);
+            status.fields = self.info(&[b"all", b"clientstats"], None, now, out);
             self.state_fields(now, &mut status);
             self.latency_fields(&mut status);
             self.config_fields(&mut status);
