@@ -48,6 +48,16 @@ impl ReplyScanner {
         *self = ReplyScanner::default();
         Ok(Some(len))
     }
+
+    /// The bytes of an incomplete reply that have been scanned.
+    pub fn scanned(&self) -> usize {
+        self.at
+    }
+
+    /// The next call of [`ReplyScanner::find`] gets only the bytes that follow those.
+    pub fn forget_scanned(&mut self) {
+        self.searched = self.searched.saturating_sub(core::mem::take(&mut self.at));
+    }
 }
 
 /// Finds the ends of requests or replies in a stream whose earlier bytes are gone.

@@ -11,6 +11,7 @@ mod deferred;
 mod flows;
 mod frontends;
 mod info;
+mod lanes;
 mod links;
 mod login;
 mod merge;

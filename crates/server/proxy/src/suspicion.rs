@@ -65,17 +65,18 @@ pub(crate) fn has_costly_command(mut request: &[u8]) -> bool {
 
 /// Whether a short request can take any amount of memory. A script cannot, because a deployment
 /// stops it at the memory ceiling.
-fn is_costly(command: &Command) -> bool {
+#[inline]
+#[rustfmt::skip]
+pub(crate) fn is_costly(command: &Command) -> bool {
     use CommandId::*;
-    #[rustfmt::skip]
-    const COSTLY: &[CommandId] = &[
-        Keys, Copy, Dump, Sort, SortRo, Lcs, Bitop, Lrange,
-        Hgetall, Hkeys, Hvals, Hrandfield,
-        Smembers, Srandmember, Sdiff, Sdiffstore, Sinter, Sinterstore, Sunion, Sunionstore,
-        Zrange, Zrangebylex, Zrangebyscore, Zrevrange, Zrevrangebylex, Zrevrangebyscore,
-        Zrangestore, Zrandmember, Zdiff, Zdiffstore, Zinter, Zinterstore, Zunion, Zunionstore,
-        Georadius, GeoradiusRo, Georadiusbymember, GeoradiusbymemberRo, Geosearch, Geosearchstore,
-        Xrange, Xrevrange,
-    ];
-    COSTLY.contains(&command.id)
+    matches!(
+        command.id,
+        Keys | Copy | Dump | Sort | SortRo | Lcs | Bitop | Lrange
+        | Hgetall | Hkeys | Hvals | Hrandfield
+        | Smembers | Srandmember | Sdiff | Sdiffstore | Sinter | Sinterstore | Sunion | Sunionstore
+        | Zrange | Zrangebylex | Zrangebyscore | Zrevrange | Zrevrangebylex | Zrevrangebyscore
+        | Zrangestore | Zrandmember | Zdiff | Zdiffstore | Zinter | Zinterstore | Zunion
+        | Zunionstore | Georadius | GeoradiusRo | Georadiusbymember | GeoradiusbymemberRo
+        | Geosearch | Geosearchstore | Xrange | Xrevrange
+    )
 }

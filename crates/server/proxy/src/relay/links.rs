@@ -5,6 +5,7 @@ mod link_log;
 mod reattachment;
 mod resend_buffer;
 
+use super::lanes::Lane;
 use super::login::{Login, LoginId, Logins};
 use super::request::{ClientId, PendingRequest};
 use crate::pools::stats::ServerStats;
@@ -48,8 +49,8 @@ pub(crate) struct Links {
     all: Vec<Option<(u64, Box<Link>)>>,
     free: Vec<u32>,
     by_conn: Vec<Option<LinkId>>,
-    /// Shared connections, by login and server.
-    shared: Vec<Vec<Option<LinkId>>>,
+    /// Shared connections, by login, server and lane.
+    shared: Vec<Vec<[Option<LinkId>; Lane::COUNT]>>,
     /// Released dedicated connections available for reuse, by server and login.
     idle: BTreeMap<(u32, LoginId), Vec<LinkId>>,
     attempts: BTreeMap<Token, LinkId>,
@@ -209,7 +210,9 @@ impl Links {
         let id = if needs_own {
             self.lend(server, login, out)
         } else {
-            self.shared(server, login).unwrap_or_else(|| self.open_shared(server, login, out))
+            let lane = pending.lane;
+            self.lanes(server, login)[lane.index()]
+                .unwrap_or_else(|| self.open_lane(server, login, lane, out))
         };
         self.push(id, pending, request);
     }
@@ -258,20 +261,53 @@ impl Links {
                     || request.overtakes
             });
         link.pop_request();
-        if is_lent && self.shared(server, login) != Some(id) {
+        if is_lent && !self.lanes(server, login).contains(&Some(id)) {
             self.release(id, now);
         }
     }
 
-    /// The connection to a server that clients with this login share.
+    /// The connections to a server that clients with this login share.
     #[inline]
-    pub(crate) fn shared(&self, server: u32, login: LoginId) -> Option<LinkId> {
-        *self.shared.get(login.0 as usize)?.get(server as usize)?
+    fn lanes(&self, server: u32, login: LoginId) -> &[Option<LinkId>; Lane::COUNT] {
+        let lanes = self.shared.get(login.0 as usize).and_then(|all| all.get(server as usize));
+        lanes.unwrap_or(&[None; Lane::COUNT])
     }
 
-    /// Begins to connect, and registers the connection as the shared one. To the proxy's own node
-    /// it bypasses the network. Dedicated connections do not: they can be many, and mostly wait.
+    /// The one of them in the quick lane.
+    pub(crate) fn shared(&self, server: u32, login: LoginId) -> Option<LinkId> {
+        self.lanes(server, login)[Lane::QUICK.index()]
+    }
+
+    fn in_lane(&self, login: LoginId, lane: Lane) -> impl Iterator<Item = &Link> {
+        let servers = self.shared.get(login.0 as usize).into_iter().flatten();
+        servers.filter_map(move |lanes| self.get(lanes[lane.index()]?))
+    }
+
+    /// Whether a lane other than the quick one has so many requests that dispatching as many again
+    /// would delay the other clients.
+    pub(crate) fn is_congested(&self, login: LoginId, lane: Lane) -> bool {
+        let unanswered =
+            || self.in_lane(login, lane).map(|link| link.pending().len()).sum::<usize>();
+        lane != Lane::QUICK && unanswered() > Lane::CONGESTED_FROM
+    }
+
+    /// The lane for a request that can take long.
+    pub(crate) fn slow_lane(&self, login: LoginId, now: Instant) -> Lane {
+        let is_held_up = |lane: &Lane| {
+            let mut waits = self.in_lane(login, *lane).filter_map(Link::silent_since);
+            waits.any(|since| now.since(since) >= Lane::HELD_UP_AFTER)
+        };
+        Lane::SLOW.into_iter().find(|lane| !is_held_up(lane)).unwrap_or(Lane::SLOW[0])
+    }
+
+    /// Begins to connect, and registers the connection as the one of the quick lane.
     pub(crate) fn open_shared(&mut self, server: u32, login: LoginId, out: &mut Out) -> LinkId {
+        self.open_lane(server, login, Lane::QUICK, out)
+    }
+
+    /// The same for any lane. To the proxy's own node, the connection bypasses the network.
+    /// Dedicated connections do not: they can be many, and mostly wait.
+    fn open_lane(&mut self, server: u32, login: LoginId, lane: Lane, out: &mut Out) -> LinkId {
         let id = match self.own_node.as_ref().filter(|own| own.target == *self.target(server)) {
             Some(own) => {
                 let address = (own.ip, own.target.port).into();
@@ -284,7 +320,7 @@ impl Links {
             }
             None => self.open(server, login, out),
         };
-        *grown(grown(&mut self.shared, login.0), server) = Some(id);
+        grown(grown(&mut self.shared, login.0), server)[lane.index()] = Some(id);
         id
     }
 
@@ -433,8 +469,8 @@ impl Links {
         if let Some(idle) = self.idle.get_mut(&(server, login)) {
             idle.retain(|other| *other != id);
         }
-        if self.shared(server, login) == Some(id) {
-            self.shared[login.0 as usize][server as usize] = None;
+        if let Some(lane) = self.lanes(server, login).iter().position(|own| *own == Some(id)) {
+            self.shared[login.0 as usize][server as usize][lane] = None;
         }
     }
 

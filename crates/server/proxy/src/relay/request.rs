@@ -1,5 +1,6 @@
 //! A request on its way from a client to a server, and the recipient of its reply.
 
+use super::lanes::Lane;
 use crate::resumption::Blocking;
 use crate::suspicion::Suspicion;
 use machine::{ConnId, Instant, Span};
@@ -102,6 +103,8 @@ pub(crate) struct PendingRequest {
     pub(crate) blocks: bool,
     /// It stops a script, so it must not wait behind that script on the shared connection.
     pub(crate) overtakes: bool,
+    /// The lane of its shared connection.
+    pub(crate) lane: Lane,
     /// It is a read that a replica may answer, unless it is retried.
     pub(crate) prefers_replica: bool,
     /// It is a read whose reply is logged, because it must not be repeated after a later write.
@@ -156,6 +159,7 @@ impl PendingRequest {
             dedicated: false,
             blocks: false,
             overtakes: false,
+            lane: Lane::QUICK,
             prefers_replica: false,
             may_precede_write: false,
             tries: 0,

@@ -27,6 +27,8 @@ struct Script {
     /// Replies by request prefix; the longest prefix wins. An empty string means no reply.
     answers: BTreeMap<String, String>,
     heard: Vec<String>,
+    /// The connection of each of those requests.
+    heard_on: BTreeMap<String, ConnId>,
     /// The connection of the last unanswered request, and the late reply to send to it.
     waiting: Option<ConnId>,
     late: Option<String>,
@@ -63,6 +65,7 @@ impl Machine for Server {
                 for line in requests.iter().map(words) {
                     let known = script.answers.iter().rfind(|(head, _)| line.starts_with(*head));
                     let answer = known.map_or(format!("+{}", self.port), |(_, said)| said.clone());
+                    script.heard_on.insert(line.clone(), conn);
                     script.heard.push(line);
                     match answer.as_str() {
                         "" => script.waiting = Some(conn),
@@ -203,6 +206,11 @@ impl Rig {
         let script = self.scripts[server - 1].borrow();
         let is_wanted = |line: &&String| heads.iter().any(|head| line.starts_with(head));
         script.heard.iter().filter(is_wanted).cloned().collect()
+    }
+
+    /// The connection on which a server has last received this request.
+    pub(crate) fn connection_of(&self, server: usize, line: &str) -> ConnId {
+        self.scripts[server - 1].borrow().heard_on[line]
     }
 
     /// Closes all connections of a server.

@@ -2,6 +2,7 @@
 
 use super::reply_queue::ReplyQueue;
 use super::transaction::Transaction;
+use crate::relay::lanes::Lane;
 use crate::relay::links::{LinkId, Links};
 use crate::relay::login::{Login, LoginId, Mode};
 use crate::relay::request::ClientId;
@@ -29,6 +30,8 @@ pub(crate) struct Client {
     pub(crate) is_probed: bool,
     /// Its unanswered requests have gone to replicas.
     pub(crate) reads_replicas: bool,
+    /// The lane of its unanswered requests.
+    pub(crate) lane: Lane,
     /// Its only unanswered request blocks, on connections that are lent for it.
     pub(crate) is_blocked: bool,
     /// The replies to its reads are logged, because it pipelines writes behind reads.
@@ -106,6 +109,7 @@ impl Client {
             is_paused: false,
             is_probed: false,
             reads_replicas: false,
+            lane: Lane::QUICK,
             is_blocked: false,
             logs_reads: false,
             has_unlogged_reads: false,

@@ -40,9 +40,9 @@ impl<'v> Context<'v> {
         !client.waits && !client.is_full && !client.is_paused && !self.session.closing
     }
 
-    /// Doubles the limit of unanswered requests if the client keeps up with its replies.
-    pub(crate) fn adjust_window(&mut self) {
-        let keeps_up = self.out.queued(self.session.conn) <= MAX_QUEUED / 4;
+    /// Doubles the limit of unanswered requests if the client and the servers keep up.
+    pub(crate) fn adjust_window(&mut self, is_congested: bool) {
+        let keeps_up = self.out.queued(self.session.conn) <= MAX_QUEUED / 4 && !is_congested;
         self.client.window =
             if keeps_up { MAX_WINDOW.min(self.client.window * 2) } else { INITIAL_WINDOW };
     }

@@ -3,6 +3,7 @@
 use super::{Context, Relay};
 use crate::relay::clients::transaction::Transaction;
 use crate::relay::commands::{UnknownCommand, rules};
+use crate::relay::lanes::{self, Lane};
 use crate::relay::request::{LARGE, OutgoingRequest, PendingRequest, Recipient, Request};
 use session::{admission, gate};
 use std::sync::Arc;
@@ -13,9 +14,12 @@ impl Relay {
     /// Dispatches a request whose encoded form is `raw`.
     #[inline]
     pub(super) fn dispatch(&mut self, args: &[&[u8]], raw: &[u8], cx: &mut Context<'_>) -> bool {
-        let frontend = &self.frontends[cx.client.front];
-        let spec = frontend.admission.renames.find(args[0]);
+        let spec = self.frontends[cx.client.front].admission.renames.find(args[0]);
         cx.session.activity.last = spec.map(|spec| spec.id);
+        if self.links.logs_replies() && !self.choose_lane(spec, raw, cx) {
+            return false;
+        }
+        let frontend = &self.frontends[cx.client.front];
         // With a margin for the ASKING that may be put before it.
         if raw.len() > LARGE / 2 {
             return cx.in_isolation(|cx| self.dispatch_general(spec, args, raw, cx));
@@ -24,6 +28,31 @@ impl Relay {
             Some((key, writes)) => self.route_single_key(key, writes, raw, cx),
             None => self.dispatch_general(spec, args, raw, cx),
         }
+    }
+
+    /// Chooses the lane for a request to a deployment. Returns false if the client first has to
+    /// wait for its replies.
+    #[inline]
+    fn choose_lane(&self, spec: Option<&Command>, raw: &[u8], cx: &mut Context<'_>) -> bool {
+        let client = &mut *cx.client;
+        // A node runs a transaction at once, and a tracking client has links of its own.
+        let is_exempt = client.transaction.is_some() || cx.session.push.tracked.is_some();
+        let needed = if spec.is_some_and(lanes::can_take_long) && !is_exempt {
+            Lane::SLOW[0]
+        } else {
+            Lane::QUICK
+        };
+        if !client.replies.is_empty() {
+            return needed <= client.lane || client.is_answered();
+        }
+        client.lane = if needed != Lane::QUICK {
+            self.links.slow_lane(client.login, cx.now.mono)
+        } else if cx.input.len() >= raw.len() + Lane::PIPELINE_BYTES && !is_exempt {
+            Lane::BULK
+        } else {
+            Lane::QUICK
+        };
+        true
     }
 
     /// Dispatches a large request in the buffers that it was read into. Returns `None` if it is not

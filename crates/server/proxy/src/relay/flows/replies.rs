@@ -36,8 +36,13 @@ impl Relay {
             link.on_received(now.mono, out);
             match link.scanner().find(&bytes[at..]) {
                 Ok(None) => {
-                    at += link.request_large_reply(&bytes[at..], out).unwrap_or(0);
+                    at += link.on_incomplete_reply(&bytes[at..], out);
                     break;
+                }
+                Ok(Some(len)) if link.has_parts() => {
+                    let parts = link.take_parts(&bytes[at..at + len]);
+                    at += len;
+                    self.reply_in_parts(id, parts, now, out);
                 }
                 Ok(Some(len)) if link.awaits_log() && bytes[at] != b'>' => {
                     self.log_opened(id, &bytes[at..at + len], now, out);
@@ -80,27 +85,37 @@ impl Relay {
         self.lost(id, None, now, out);
     }
 
-    /// The rest of a large string has arrived, with its line ending. If its client is ready for it,
-    /// it is forwarded in the buffer that it was read into.
+    /// The rest of a large string has arrived, with its line ending.
     #[cold]
     pub(super) fn large_reply(&mut self, id: LinkId, body: Arc<[u8]>, now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
         link.on_received(now.mono, out);
-        let len = body.len() - 2;
-        let header = format!("${len}\r\n").into_bytes();
+        let header = format!("${}\r\n", body.len() - 2);
+        self.reply_in_parts(id, vec![Arc::from(header.as_bytes()), body], now, out);
+    }
+
+    /// If the client of a long reply is ready for it, forwards its parts without a copy.
+    #[cold]
+    fn reply_in_parts(&mut self, id: LinkId, parts: Vec<Arc<[u8]>>, now: Now, out: &mut Out) {
+        self.clients.flush(out);
+        let Some(link) = self.links.get_mut(id) else { return };
         if let Some(request_id) = link.next_client_request()
             && link.subscriber().is_none()
             && let Some(client) = self.clients.get(request_id.client)
             && client.replies.is_next(request_id)
             && !self.retries.has(client.id.conn)
         {
-            link.count_replies(0, header.len() + len);
-            out.queue(client.id.conn, &header);
-            out.queue_shared(client.id.conn, body, 0..len);
             // The line ending takes the normal path and completes the request.
+            let mut left = parts.iter().map(|part| part.len()).sum::<usize>() - 2;
+            link.count_replies(0, left);
+            for part in parts {
+                let len = part.len().min(left);
+                out.queue_shared(client.id.conn, part, 0..len);
+                left -= len;
+            }
             self.reply(id, b"\r\n", now, out);
         } else {
-            self.reply(id, &[&header[..], &body].concat(), now, out);
+            self.reply(id, &parts.concat(), now, out);
         }
         self.clients.flush(out);
     }

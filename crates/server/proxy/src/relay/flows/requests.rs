@@ -126,7 +126,7 @@ impl Relay {
                 if !cx.client.invalidations.is_empty() {
                     cx.out.queue(conn, &std::mem::take(&mut cx.client.invalidations));
                 }
-                cx.adjust_window();
+                cx.adjust_window(relay.links.is_congested(cx.client.login, cx.client.lane));
                 if let Some(held) = cx.client.held.take() {
                     relay.dispatch_owned(held, cx);
                 }

@@ -51,6 +51,7 @@ impl Relay {
     #[inline]
     fn forward(&mut self, id: RequestId, outgoing: &OutgoingRequest<'_>, cx: &mut Context<'_>) {
         let mut pending = PendingRequest::new(Recipient::Client(id), outgoing, cx.now.mono);
+        pending.lane = cx.client.lane;
         pending.prefers_replica = cx.client.reads_replicas;
         pending.may_precede_write = cx.client.logs_reads && !outgoing.writes;
         self.send(cx.client.front, cx.client.login, pending, outgoing.request, cx.now.mono, cx.out);

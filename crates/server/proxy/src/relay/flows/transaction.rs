@@ -133,7 +133,8 @@ impl Relay {
             cx.fence(backend, shard);
             let (outgoing, framing) = queue.finish(exec, shard);
             let pending = PendingRequest::new(Recipient::Client(cx.expect()), &outgoing, now);
-            let pending = pending.of_transaction(framing);
+            let pending =
+                PendingRequest { lane: cx.client.lane, ..pending.of_transaction(framing) };
             return self.send(front, cx.client.login, pending, outgoing.request, now, cx.out);
         };
         if let Some(shard) = watched.shard

@@ -18,6 +18,9 @@ use wire::request::put_count;
 /// A reply that announces more than this is not allocated in advance.
 const MAX_ANNOUNCED: usize = u32::MAX as usize;
 
+/// A part of a long reply has at least this many bytes.
+const MIN_PART: usize = 48 << 10;
+
 /// The state of a server connection.
 pub(super) enum LinkState {
     Connecting(ConnectAttempt),
@@ -62,6 +65,8 @@ pub(crate) struct Link {
     replies: u64,
     reply_bytes: u64,
     scanner: ReplyScanner,
+    /// The beginning of a long reply.
+    parts: Vec<Arc<[u8]>>,
     /// Oldest first.
     pending: VecDeque<PendingRequest>,
     resend_buffer: ResendBuffer,
@@ -137,6 +142,7 @@ impl Link {
             replies: 0,
             reply_bytes: 0,
             scanner: ReplyScanner::default(),
+            parts: Vec::new(),
             pending: VecDeque::new(),
             resend_buffer: ResendBuffer::default(),
             unsent: 0,
@@ -295,10 +301,40 @@ impl Link {
         &mut self.scanner
     }
 
+    /// `bytes` ends inside a reply. Returns how many of them the link has taken. It keeps a long
+    /// reply in parts, because a buffer that grows and is then copied would stall the proxy.
+    #[cold]
+    pub(crate) fn on_incomplete_reply(&mut self, bytes: &[u8], out: &mut Out) -> usize {
+        let is_collection = !self.parts.is_empty()
+            || matches!(bytes[0], b'*' | b'~' | b'%')
+                && self.next_client_request().is_some()
+                && !self.has_only_unsent_requests();
+        let len = self.scanner.scanned();
+        if !is_collection {
+            self.request_large_reply(bytes, out).unwrap_or(0)
+        } else if len >= MIN_PART {
+            self.parts.push(Arc::from(&bytes[..len]));
+            self.scanner.forget_scanned();
+            len
+        } else {
+            0
+        }
+    }
+
+    #[inline]
+    pub(crate) fn has_parts(&self) -> bool {
+        !self.parts.is_empty()
+    }
+
+    /// Takes all parts of the reply that ends with `last`.
+    pub(crate) fn take_parts(&mut self, last: &[u8]) -> Vec<Arc<[u8]>> {
+        self.parts.push(Arc::from(last));
+        std::mem::take(&mut self.parts)
+    }
+
     /// The reply that begins with `bytes` is incomplete. If it is a large string, asks the driver
     /// for the rest of it in one piece, and returns the length of its first line.
-    #[cold]
-    pub(crate) fn request_large_reply(&mut self, bytes: &[u8], out: &mut Out) -> Option<usize> {
+    fn request_large_reply(&mut self, bytes: &[u8], out: &mut Out) -> Option<usize> {
         let rest = bytes.strip_prefix(b"$")?;
         let line = &rest[..memchr::memchr(b'\n', &rest[..rest.len().min(24)])?];
         let len = number::parse_usize(line.strip_suffix(b"\r")?);
@@ -509,7 +545,7 @@ impl Link {
     }
 
     pub(super) fn take_state(&mut self) -> LinkState {
-        (self.scanner, self.skipped) = Default::default();
+        (self.scanner, self.parts, self.skipped) = Default::default();
         self.is_stalled = false;
         std::mem::replace(&mut self.state, LinkState::Disconnected)
     }

@@ -1,0 +1,55 @@
+//! The relay of a deployment keeps long requests and pipelines away from the other clients.
+
+use crate::rig::Rig;
+
+#[test]
+fn no_client_waits_behind_the_long_request_of_another() {
+    let mut rig = Rig::deployment();
+    let [slow, quick, other] = [(); 3].map(|()| rig.client());
+    rig.answers(1, "LRANGE", "");
+    assert_eq!(rig.ask(&slow, "LRANGE l 0 -1"), "");
+    assert_eq!([rig.ask(&quick, "GET a"), rig.ask(&other, "HGETALL h")], ["1", "1"]);
+    let [long, get, hash] =
+        ["LRANGE l 0 -1", "GET a", "HGETALL h"].map(|line| rig.connection_of(1, line));
+    assert!(long != get && long != hash && get != hash);
+}
+
+#[test]
+fn a_client_changes_its_lane_only_when_it_has_all_its_replies() {
+    let mut rig = Rig::deployment();
+    let client = rig.client();
+    rig.answers(1, "GET a", "");
+    assert_eq!(rig.ask(&client, "GET a; LRANGE l 0 -1; GET b"), "");
+    assert_eq!(rig.heard(1, "LRANGE"), 0);
+    rig.answers_late(1, "+late");
+    assert_eq!(rig.after(300, &client), "late; 1; 1");
+    assert_eq!(rig.connection_of(1, "GET b"), rig.connection_of(1, "LRANGE l 0 -1"));
+    assert_eq!(rig.ask(&client, "GET c"), "1");
+    assert_eq!(rig.connection_of(1, "GET c"), rig.connection_of(1, "GET a"));
+}
+
+#[test]
+fn a_pipeline_has_a_lane_of_its_own() {
+    let mut rig = Rig::deployment();
+    let client = rig.client();
+    assert_eq!(rig.ask(&client, "GET single"), "1");
+    let pipeline = ["GET first"].into_iter().chain(["GET next"; 400]);
+    client.borrow_mut().outgoing.push_back(pipeline.flat_map(sim::local_client::request).collect());
+    assert_eq!(rig.after(300, &client).split("; ").count(), 401);
+    assert_ne!(rig.connection_of(1, "GET first"), rig.connection_of(1, "GET single"));
+}
+
+#[test]
+fn a_long_reply_arrives_whole_and_not_at_all_from_a_lost_link() {
+    let mut rig = Rig::deployment();
+    let client = rig.client();
+    let elements = Vec::from_iter((0..40_000).map(|number| number.to_string()));
+    let lines = Vec::from_iter(elements.iter().map(|text| format!("${}\r\n{text}", text.len())));
+    rig.answers(1, "LRANGE", &format!("*40000\r\n{}", lines.join("\r\n")));
+    assert!(rig.ask(&client, "LRANGE l 0 -1; GET a") == elements.join(" ") + "; 1");
+    rig.answers(1, "LRANGE", &format!("*40001\r\n{}", lines.join("\r\n")));
+    assert_eq!(rig.ask(&client, "LRANGE l 0 -1"), "");
+    rig.world.pause(rig.servers[0]);
+    rig.owner(2);
+    assert_eq!(rig.after(3000, &client), "2");
+}
