@@ -29,8 +29,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use stream::{SharedTunnel, Unwritten, lock};
 
-/// The most bytes that are read from a tunnel in one iteration.
-const TURN_TUNNEL_INPUT: usize = 128 << 10;
+/// The most bytes that are read from a tunnel at once.
+const TUNNEL_INPUT: usize = 128 << 10;
+/// How often that happens in one iteration. It empties the socket's buffer, in which a short
+/// request would wait behind the pipelines of other connections.
+const READS_PER_TURN: usize = 32;
 /// A tunnel ends if its peer has acknowledged nothing for this long. After a longer partition,
 /// TCP's growing delay between retransmissions would hold up all its connections for minutes.
 const SILENCE_TIMEOUT: Span = Span::secs(10);
@@ -233,19 +236,29 @@ impl<M: Machine> Executor<M> {
         let Some(tunnel) = self.sockets.tunnels.all.get_mut(&key) else { return true };
         let (shared, is_ending) = (Arc::clone(&tunnel.shared), tunnel.is_ending);
         input.append(&mut mem::take(&mut *lock(&shared.rest)));
-        let room = TURN_TUNNEL_INPUT.saturating_sub(input.len()).max(1);
-        let (has_more, has_ended) = match fill(input, room, &mut &shared.socket) {
-            Ok(len) => (len == room || is_ending, len == 0),
-            Err(error) if error.kind() == ErrorKind::WouldBlock => (false, false),
-            Err(error) => (true, error.kind() != ErrorKind::Interrupted),
-        };
-        let mut rest = if tunnel.is_closing { &[] } else { &input[..] };
-        let Ok(is_complete) = self.apply_frames(&shared, &mut rest) else { return false };
-        *lock(&shared.rest) = rest.to_vec();
-        if has_more || !is_complete {
-            self.sockets.tunnels.read_again(key);
+        let is_closing = tunnel.is_closing;
+        let mut reads = 0;
+        loop {
+            let room = TUNNEL_INPUT.saturating_sub(input.len()).max(1);
+            let (has_more, has_ended) = match fill(input, room, &mut &shared.socket) {
+                Ok(len) => (len == room || is_ending, len == 0),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => (false, false),
+                Err(error) => (true, error.kind() != ErrorKind::Interrupted),
+            };
+            let mut rest = if is_closing { &[] } else { &input[..] };
+            let Ok(is_complete) = self.apply_frames(&shared, &mut rest) else { return false };
+            let applied = input.len() - rest.len();
+            input.drain(..applied);
+            reads += 1;
+            if has_more && is_complete && !has_ended && reads < READS_PER_TURN {
+                continue;
+            }
+            *lock(&shared.rest) = input.clone();
+            if has_more || !is_complete {
+                self.sockets.tunnels.read_again(key);
+            }
+            return !(has_ended && is_complete);
         }
-        !(has_ended && is_complete)
     }
 
     /// Returns whether it has applied all whole frames. An iteration accepts only a few
