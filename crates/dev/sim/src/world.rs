@@ -364,6 +364,11 @@ impl World {
         self.processes[machine.0 as usize].metrics.capacity.host = bytes;
     }
 
+    /// Sets the resident memory that a machine finds for its process.
+    pub fn set_resident_memory(&mut self, machine: Address, bytes: u64) {
+        self.processes[machine.0 as usize].metrics.memory_resident = bytes;
+    }
+
     /// Gives a host whose processes are down a snapshot of another host's disk.
     pub fn copy_disk(&mut self, from: HostId, to: HostId) {
         self.core.record(Some(to), "the disk is replaced with a snapshot".into());

@@ -4,7 +4,7 @@ use crate::support::dashboard::{doctor, local};
 use crate::support::metrics::Monitored;
 use anyhow::ensure;
 use std::time::{Duration, Instant};
-use testkit::client::{Client, requests};
+use testkit::client::{Client, request, requests};
 use testkit::connection::Connection;
 use testkit::deployment::{TOPOLOGIES, connect, expect};
 use testkit::{Deployment, Outcome, TIMEOUT, Writers, holdfast_command, retry};
@@ -65,4 +65,20 @@ fn a_paced_client_that_sends_and_leaves_loses_no_request() {
     assert_eq!(client.call(&["CONFIG", "SET", "user-limits", limit]), "+OK");
     let replies = client.exchange(&requests(["INCR counter"; 20]));
     assert!(replies.contains(":20"), "{replies}");
+}
+
+#[test]
+fn a_client_that_sends_and_leaves_during_a_script_loses_no_request() {
+    let monitored = Monitored::with(&[]);
+    let (mut scripting, mut killer) = (monitored.server.client(), monitored.server.client());
+    killer.ok("CONFIG SET script-time-limit 60000 busy-reply-threshold 60000");
+    let script = "redis.call('get', 'key') redis.log(redis.LOG_WARNING, 'began') while 1 do end";
+    scripting.send(&request(&["EVAL", script, "0"]));
+    monitored.server.dir.wait_for_log("began");
+    let mut leaving = monitored.server.client();
+    leaving.send(&requests(["SET key 1", "INCR key"]));
+    leaving.finish();
+    killer.wait_for_text("CLIENT LIST", "cmd=set");
+    killer.ok("SCRIPT KILL");
+    assert_eq!(leaving.replies(2), ["+OK", ":2"]);
 }

@@ -196,6 +196,26 @@ pub struct CpuTime {
 }
 
 impl ProcessMetrics {
+    /// The memory that a small server needs for the peaks between two measurements, in bytes.
+    pub const HEADROOM: u64 = 64 << 20;
+
+    /// Whether the process has used up all but a twentieth of its memory.
+    #[inline]
+    pub fn is_short_of_memory(&self) -> bool {
+        let usable = self.capacity.usable();
+        usable > 0 && self.memory_resident > usable - usable / 20
+    }
+
+    /// Whether the process is so close to its limit that the allocator should not keep its unused
+    /// pages for the next few seconds.
+    pub fn should_purge(&self) -> bool {
+        const FEW_PAGES: u64 = 4 << 20;
+        let usable = self.capacity.usable();
+        usable > 0
+            && self.memory_resident + Self::HEADROOM.max(usable / 10) > usable
+            && self.memory_kept > self.memory_active + FEW_PAGES
+    }
+
     /// Resets what CONFIG RESETSTAT resets.
     pub fn reset_counters(&mut self) {
         (self.turns, self.net_input, self.net_output) = (TurnStats::default(), 0, 0);

@@ -93,6 +93,8 @@ pub enum Awaited {
     Script,
     /// A read of many elements has produced its reply on another thread.
     LongRead,
+    /// A write of many elements has been computed on another thread.
+    LongWrite,
     /// The other clients have had their turn.
     Turn,
     /// Its user is within its `user-limits` again.

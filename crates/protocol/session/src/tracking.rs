@@ -6,7 +6,7 @@
 
 use crate::prefix_lengths::PrefixLengths;
 use crate::session::{Session, Sessions};
-use machine::Out;
+use machine::{ConnId, Out};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use wire::reply::{Protocol, Reply};
@@ -38,6 +38,8 @@ pub struct TrackingState {
     pub caching: bool,
     /// The redirect target has disconnected.
     pub broken: bool,
+    /// It has been sent an invalidation while it waited for the reply to a long read.
+    pub is_overtaken: bool,
     /// The key prefixes, with [`TrackingMode::Broadcast`].
     pub prefixes: BTreeSet<Box<[u8]>>,
     /// Their total length, once [`Tracking::begin`] has registered them.
@@ -273,6 +275,20 @@ impl Tracking {
         }
     }
 
+    /// Invalidates the keys of a long read after its reply, if an invalidation has overtaken that.
+    /// The client would otherwise cache an outdated value for good.
+    pub fn repeat_overtaking(conn: ConnId, keys: &[&[u8]], sessions: &mut Sessions, out: &mut Out) {
+        if let Some(session) = sessions.get_mut(conn)
+            && let Some(tracked) = &mut session.push.tracked
+            && std::mem::take(&mut tracked.is_overtaken)
+        {
+            let id = session.id;
+            for key in BTreeSet::from_iter(keys) {
+                send_invalidation(id, Some(&[key]), sessions, out);
+            }
+        }
+    }
+
     /// Whether there are invalidations to send.
     #[inline]
     pub fn has_pending(&self) -> bool {
@@ -284,6 +300,12 @@ impl Tracking {
 
 /// Sends an invalidation to a session or its redirect target. `None`: all keys.
 fn send_invalidation(id: u64, keys: Option<&[&[u8]]>, sessions: &mut Sessions, out: &mut Out) {
+    if let Some(conn) = sessions.by_id(id).map(|session| session.conn)
+        && let Some(session) = sessions.get_mut(conn)
+        && let Some(tracked) = &mut session.push.tracked
+    {
+        tracked.is_overtaken |= session.waiting.is_for(crate::Awaited::LongRead);
+    }
     let Some(session) = sessions.by_id(id) else { return };
     let redirect = session.push.tracked.as_ref().map_or(0, |tracked| tracked.redirect);
     let (conn, protocol) = (session.conn, session.protocol);

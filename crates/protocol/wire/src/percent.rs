@@ -3,6 +3,9 @@
 use alloc::vec::Vec;
 pub use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_encode as encode};
 
+/// The bytes that are encoded in an attribute of an INFO field, such as a name.
+pub const INFO_SEPARATORS: &AsciiSet = &CONTROLS.add(b',').add(b'=').add(b'%');
+
 /// Returns `None` if a `%` is not followed by two hexadecimal digits.
 pub fn decode(text: &[u8]) -> Option<Vec<u8>> {
     let decoded = Vec::from_iter(percent_encoding::percent_decode(text));

@@ -149,6 +149,18 @@ impl Arena {
     }
 }
 
+/// Runs a background job. If that frees much memory, returns it to the OS at once, because other
+/// threads allocate from other arenas, and could not use it.
+pub(crate) fn purging<T>(job: impl FnOnce() -> T) -> T {
+    const MUCH: u64 = 16 << 20;
+    let before = prefault::allocated();
+    let result = job();
+    if before.saturating_sub(prefault::allocated()) >= MUCH {
+        purge();
+    }
+    result
+}
+
 /// Returns unused pages to the OS.
 fn purge() {
     let name = c"arena.4096.purge";

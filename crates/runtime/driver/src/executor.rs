@@ -572,6 +572,9 @@ impl<M: Machine> Executor<M> {
         process_metrics::measure(&mut self.metrics, self.callbacks.memory);
         self.threads.measure(&mut self.metrics.io_threads);
         memory_keeper::keep(self.metrics.memory_resident);
+        if self.metrics.should_purge() {
+            crate::allocator::purge_soon();
+        }
         let metrics = std::mem::take(&mut self.metrics);
         self.machine.handle(self.now, Event::ProcessMetrics(&metrics), &mut self.out);
         self.metrics = metrics;

@@ -1,7 +1,7 @@
 //! Worker threads for offloaded jobs, child processes and DNS lookups.
 
 use crate::affinity::{self, Group};
-use crate::allocator::counted;
+use crate::allocator::{counted, purging};
 use crate::children::{self, ChildOptions, ChildProcesses, NOT_STARTED};
 use crate::notifications::{Notification, Notifier};
 use crate::resolver::Resolver;
@@ -81,7 +81,7 @@ fn start(name: &str, courteous: bool, notifier: Notifier) -> io::Result<Jobs> {
         counted(|| {
             for (ticket, job) in receiver {
                 let mut pauses = Throttle::new();
-                let result = job.run(&mut || pauses.pause());
+                let result = purging(|| job.run(&mut || pauses.pause()));
                 notifier.send(Notification::JobDone(ticket, result));
             }
         });

@@ -212,6 +212,7 @@ impl Node {
         self.replica_links.reset_counts();
         self.scripting.reset_counters();
         self.long_reads.reset_count();
+        self.long_writes.reset_count();
         self.count_usage(None, out);
         self.usage.reset();
         self.sessions.unmatched_certificates = 0;

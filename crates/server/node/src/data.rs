@@ -5,11 +5,12 @@ use crate::replica_local_keys::LocalKeys;
 use authority::discard::Proof;
 use machine::{Now, Splice};
 use store::access::{AccessClock, LfuPolicy};
-use store::command::{Block, Counters, Data, Expired};
+use store::command::{Block, Context, Counters, Data, Expired};
 use store::effects::Effects;
 use store::events::KeyEvents;
 use store::keyspace::{DbSlot, Keyspace};
 use store::thresholds::Thresholds;
+use wire::reply::Reply;
 use wire::slot::slot;
 
 /// The keyspace with its effects and scratch buffers. Commands borrow the fields separately.
@@ -82,6 +83,29 @@ impl Store {
             counters: &mut self.counters,
             thresholds,
         }
+    }
+
+    /// Returns what the handler of a client's command needs.
+    #[inline(always)]
+    pub(crate) fn context<'n>(
+        &'n mut self,
+        place: DbSlot,
+        now: Now,
+        access: AccessClock,
+        thresholds: &'n Thresholds,
+        reply: Reply<'n>,
+    ) -> Context<'n> {
+        let data = Data {
+            keyspace: &mut self.keyspace,
+            db_slot: place,
+            now: now.wall.millis(),
+            access,
+            expired: self.expired,
+            effects: &mut self.effects,
+            counters: &mut self.counters,
+            thresholds,
+        };
+        Context { data, reply, splices: &mut self.splices, block: &mut self.block }
     }
 
     /// Whether there are keys or functions.

@@ -23,6 +23,7 @@ mod hash_seed;
 mod history;
 mod hooks;
 mod loading;
+mod long_write;
 mod notifications;
 pub(crate) mod primary_link;
 mod reconfigure;

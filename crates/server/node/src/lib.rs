@@ -26,6 +26,7 @@ mod hash_seed;
 mod isolation;
 mod listeners;
 mod long_reads;
+mod long_writes;
 mod lossless_mode;
 mod member;
 mod member_profile;

@@ -59,10 +59,10 @@ impl LongReads {
         let read = read.map(|read| LongRead { started: out.ticks(), ..read });
         let cost = read.as_ref().map(|read| read.cost);
         let job = Job::new(move |_| match cost {
-            Some(cost) => Box::new(frozen.run(cost.reply_bytes)),
+            Some(cost) => Box::new(frozen.run(cost.buffer_bytes())),
             None => Box::new(()),
         });
-        let bytes = cost.map_or(0, Cost::bytes);
+        let bytes = cost.map_or(0, |cost| (cost.buffer_bytes() + cost.work_bytes) as u64);
         self.running = Some(Running { ticket: out.offload_job(job.awaited()), bytes, read });
     }
 

@@ -8,12 +8,14 @@
 mod allowance;
 mod defrag;
 mod doctor;
+mod growth;
 mod info;
 mod oom_score;
 mod reserve;
 
 pub(crate) use allowance::{Allowance, is_far_above, with_slack};
 use defrag::Defragmenter;
+use growth::Growth;
 pub(crate) use info::MemoryStats;
 pub(crate) use oom_score::{OomScore, ScoreResult};
 pub(crate) use reserve::QueueEffect;
@@ -24,7 +26,7 @@ use crate::replication_stream::ReplicationStream;
 use crate::scripting::Scripting;
 use crate::slot_jobs::ExportLink;
 use crate::snapshot::Snapshot;
-use machine::{AnyMessage, Instant, Now, Out, Span, Ticket};
+use machine::{AnyMessage, Instant, Job, Now, Out, Span, Ticket};
 use store::evict::EvictionPolicy;
 use store::keyspace::Keyspace;
 use store::table::Table;
@@ -59,6 +61,7 @@ pub(crate) struct Memory {
     freed: u64,
     defrag: Defragmenter,
     reserve: Reserve,
+    growth: Growth,
     /// The bytes that counted against `maxmemory` at the last measurement.
     counted: u64,
     /// A limit that applies instead of a lower `maxmemory`, or 0.
@@ -98,6 +101,26 @@ impl Memory {
     #[inline]
     pub(crate) fn reserve_mut(&mut self) -> &mut Reserve {
         &mut self.reserve
+    }
+
+    /// Which keys are growing.
+    pub(crate) fn growth(&self) -> &Growth {
+        &self.growth
+    }
+
+    /// Measures that while over a quarter of `limit` is in use, ten times a second.
+    pub(crate) fn measure_growth(
+        &mut self,
+        limit: u64,
+        keyspace: &Keyspace,
+        now: Instant,
+        out: &Out,
+    ) {
+        if limit > 0 && Memory::used(keyspace, out) > limit / 4 {
+            self.growth.tick(keyspace, now);
+        } else {
+            self.growth = Growth::default();
+        }
     }
 
     /// Records `used_memory_startup`.
@@ -242,20 +265,29 @@ impl Memory {
     /// Frees discarded tables and collections on a background thread, because millions of entries
     /// take long. Called at the end of an event-loop iteration.
     pub(crate) fn free(&mut self, keyspace: &mut Keyspace, out: &mut Out) {
-        let discarded = keyspace.take_discarded();
-        if !discarded.is_empty() {
-            let bytes = discarded.iter().map(bytes_of).sum();
-            let job = out.offload(move |pause| {
-                let stayed: usize = discarded.into_iter().map(|table| table.free(pause)).sum();
-                Box::new(stayed)
-            });
-            self.freeing.push((job, bytes));
+        if let Some((job, bytes)) = freeing_of_tables(keyspace) {
+            self.freeing.push((out.offload_job(job), bytes));
         }
         let dropped = keyspace.take_dropped();
         if !dropped.is_empty() {
             let bytes = dropped.bytes() as u64;
             let job = out.offload(move |pause| Box::new(dropped.free(pause)));
             self.freeing.push((job, bytes));
+        }
+    }
+
+    /// Frees the discarded tables before a load that starts next, if the server has no room for two
+    /// datasets. The awaited jobs run in order, and a load consists of such jobs.
+    pub(crate) fn make_room_for_load(
+        &mut self,
+        keyspace: &mut Keyspace,
+        ceiling: u64,
+        out: &mut Out,
+    ) {
+        if Memory::used(keyspace, out) > ceiling / 4
+            && let Some((job, bytes)) = freeing_of_tables(keyspace)
+        {
+            self.freeing.push((out.offload_job(job.awaited()), bytes));
         }
     }
 
@@ -286,6 +318,17 @@ impl Memory {
         }
         None
     }
+}
+
+/// A job that frees the discarded tables, and their size.
+fn freeing_of_tables(keyspace: &mut Keyspace) -> Option<(Job, u64)> {
+    let discarded = Some(keyspace.take_discarded()).filter(|tables| !tables.is_empty())?;
+    let bytes = discarded.iter().map(bytes_of).sum();
+    let job = Job::new(move |pause| {
+        let stayed: usize = discarded.into_iter().map(|table| table.free(pause)).sum();
+        Box::new(stayed)
+    });
+    Some((job, bytes))
 }
 
 /// INFO counters.

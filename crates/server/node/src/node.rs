@@ -11,6 +11,7 @@ use crate::file_owner::{FileIds, FileOwner};
 use crate::isolation::Isolation;
 use crate::listeners::Listeners;
 use crate::long_reads::LongReads;
+use crate::long_writes::LongWrites;
 use crate::member::OptionalMember;
 use crate::memory::{Memory, OomScore};
 use crate::migrate::Migrations;
@@ -102,6 +103,7 @@ pub struct Node {
     pub(crate) limits: ClientLimits,
     pub(crate) listings: ClientLists,
     pub(crate) long_reads: LongReads,
+    pub(crate) long_writes: LongWrites,
     pub(crate) turns: Turns,
     pub(crate) usage: Usage,
     pub(crate) user_pacing: UserPacing,
@@ -222,6 +224,7 @@ impl Node {
             limits: ClientLimits::default(),
             listings: ClientLists::default(),
             long_reads: LongReads::default(),
+            long_writes: LongWrites::default(),
             turns: Turns::default(),
             usage: Usage::default(),
             user_pacing: UserPacing::default(),
@@ -398,6 +401,7 @@ impl Node {
         self.advance_deployment(now, out);
         self.advance_role_check(now, out);
         self.advance_acl_file(now, out);
+        self.advance_long_write(now, out);
         self.run_postponed(now, out);
         if self.scripting.paused().is_some() {
             // A postponed script has begun, and no snapshot may have its first writes.
@@ -504,6 +508,7 @@ impl Node {
         let paused = self.pause.is_on();
         let special = paused || self.migrations.may_delay() || !self.monitors.is_empty();
         let special = special
+            || self.long_writes.is_on()
             || self.member.is_handing_over()
             || self.member.holds_pops()
             || self.notifies_overwrites()
@@ -572,6 +577,7 @@ impl Node {
         self.expire_local_keys(now);
         self.blocking.mark_timed();
         self.shrink_tables();
+        self.memory.measure_growth(self.config.memory.limit, &self.data.keyspace, now.mono, out);
         self.memory.defrag_mut().check(&self.config.memory.defrag, &self.metrics, now.mono, out);
         self.replica_links.check(&self.config, &self.sessions, now.mono, out);
         self.count_good_replicas(now);
@@ -719,6 +725,9 @@ impl Machine for Node {
             Event::FileDone { ticket, result } => self.file_done(ticket, result, now, out),
             Event::JobDone { ticket, result } if self.long_reads.awaits(ticket) => {
                 self.finish_long_read(result, now, out);
+            }
+            Event::JobDone { ticket, result } if self.long_writes.awaits(ticket) => {
+                self.finish_long_write(ticket, result, now, out);
             }
             Event::JobDone { ticket, result } => self.job_done(ticket, result, now, out),
             Event::Wake => self.wake(now, out),

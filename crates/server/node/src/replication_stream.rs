@@ -20,6 +20,7 @@ use groups::Group;
 use lossless::DataTerm;
 use machine::Instant;
 use replication::{Backlog, EarlierIds, ReplicationId, ReplicationIds};
+use std::sync::Arc;
 use store::random::Random;
 use transactions::Transaction;
 use wire::command::CommandId;
@@ -204,6 +205,13 @@ impl ReplicationStream {
     pub(crate) fn append_raw(&mut self, bytes: &[u8]) {
         if let Some(backlog) = &mut self.backlog {
             backlog.push(bytes);
+        }
+    }
+
+    /// The same for bytes that may be too many to copy.
+    pub(crate) fn append_shared(&mut self, bytes: &Arc<[u8]>) {
+        if let Some(backlog) = &mut self.backlog {
+            backlog.push_shared(bytes);
         }
     }
 

@@ -18,6 +18,7 @@ const MESSAGES: &[u8] = b"messages ";
 const RENAMED: &[u8] = b"renamed ";
 const MIGRATION: &[u8] = b"migration ";
 const SLOTS: &[u8] = b"slots ";
+const LONG_WRITE: &[u8] = b"long-write ";
 
 /// One note, with the payload that its component reads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -40,6 +41,8 @@ pub(crate) enum StreamNote<'n> {
     Migration(&'n [u8]),
     /// The states of open slots.
     Slots(&'n [u8]),
+    /// Announces a long write: its database and request in RESP. Empty when the write has ended.
+    LongWrite(&'n [u8]),
     /// A change of the script cache, including [`SCRIPT_PREFIX`].
     Script(&'n [u8]),
 }
@@ -57,6 +60,7 @@ impl<'n> StreamNote<'n> {
             text if let Some(rest) = text.strip_prefix(RENAMED) => Self::Renamed(rest),
             text if let Some(rest) = text.strip_prefix(MIGRATION) => Self::Migration(rest),
             text if let Some(rest) = text.strip_prefix(SLOTS) => Self::Slots(rest),
+            text if let Some(rest) = text.strip_prefix(LONG_WRITE) => Self::LongWrite(rest),
             text if text.starts_with(SCRIPT_PREFIX) => Self::Script(text),
             text => Self::ReplacePrimary(ReplacementRequest::parse(str::from_utf8(text).ok()?)?),
         })
@@ -74,6 +78,7 @@ impl<'n> StreamNote<'n> {
             Self::Renamed(payload) => [RENAMED, payload].concat(),
             Self::Migration(payload) => [MIGRATION, payload].concat(),
             Self::Slots(payload) => [SLOTS, payload].concat(),
+            Self::LongWrite(payload) => [LONG_WRITE, payload].concat(),
             Self::Script(text) => text.to_vec(),
         }
     }
@@ -102,7 +107,7 @@ mod tests {
 
     const REQUEST: &str = "replace-primary 3.ab disk-failed";
 
-    /// The arguments are those of release 0.4.0.
+    /// The previous release has to read the same arguments.
     #[test]
     fn each_note_keeps_its_bytes() {
         let request = ReplacementRequest::parse(REQUEST).expect("a request");
@@ -116,6 +121,7 @@ mod tests {
             (StreamNote::Renamed(b"set put"), "renamed set put"),
             (StreamNote::Migration(b"x"), "migration x"),
             (StreamNote::Slots(b"x"), "slots x"),
+            (StreamNote::LongWrite(b"x"), "long-write x"),
             (StreamNote::Script(b"holdfast:script flush"), "holdfast:script flush"),
         ] {
             assert_eq!(note.argument(), argument.as_bytes());

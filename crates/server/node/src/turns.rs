@@ -6,7 +6,7 @@
 
 use machine::{Action, ConnId, Instant, Out, Span};
 use session::{Awaited, Session, Sessions};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 /// With more unread replies than this, a client gets no turn while it goes on reading them.
 const MAX_UNREAD_BYTES: usize = 8 << 20;
@@ -14,12 +14,15 @@ const MAX_UNREAD_BYTES: usize = 8 << 20;
 /// they have written their whole pipeline, and `maxmemory-clients` bounds their replies.
 const READ_TIMEOUT: Span = Span::millis(250);
 
+/// The most clients that get a further turn in one iteration. Other clients wait for those.
+const MAX_RESUMED: usize = 32;
+
 /// The clients that wait for their next turn.
 #[derive(Default)]
 pub(crate) struct Turns {
     /// The stopwatch at which the running client's time slice ends.
     slice_end: u64,
-    waiting: Vec<ConnId>,
+    waiting: VecDeque<ConnId>,
     /// The clients that had too many unread replies at their last turn.
     readers: BTreeMap<ConnId, ReadProgress>,
 }
@@ -48,7 +51,7 @@ impl Turns {
         if !session.waiting.is_on() {
             session.waiting.begin(Awaited::Turn);
             out.act(Action::PauseReads { conn: session.conn });
-            self.waiting.push(session.conn);
+            self.waiting.push_back(session.conn);
         }
     }
 
@@ -61,12 +64,18 @@ impl Turns {
     }
 
     fn resume_due(&mut self, sessions: &mut Sessions, now: Instant, out: &mut Out) {
-        for conn in std::mem::take(&mut self.waiting) {
+        let mut resumed = 0;
+        for _ in 0..self.waiting.len() {
+            if resumed == MAX_RESUMED {
+                return out.more_work(1);
+            }
+            let Some(conn) = self.waiting.pop_front() else { return };
             let is_paced = sessions.get(conn).is_some_and(gets_only_replies);
             if is_paced && self.is_catching_up(conn, now, out) {
                 out.notify_when_drained(conn);
-                self.waiting.push(conn);
+                self.waiting.push_back(conn);
             } else {
+                resumed += 1;
                 sessions.end_wait(conn, Awaited::Turn, out);
             }
         }

@@ -7,14 +7,13 @@ use crate::statistics::{Field, Statistics};
 use machine::Out;
 use session::Session;
 use std::collections::BTreeMap;
-use wire::percent::{self, AsciiSet, CONTROLS};
+use wire::percent::{self, INFO_SEPARATORS};
 
 /// Some libraries give each connection a name of its own.
 const MAX_ACCOUNTS: usize = 256;
 const MAX_NAME_LEN: usize = 64;
 /// Stands for the names that have found no room. No client can have it, because of the space.
 const OTHER_NAMES: &str = "other names";
-const SEPARATORS: &AsciiSet = &CONTROLS.add(b',').add(b'=').add(b'%');
 
 /// The accounts, and the authenticated connections that belong to them.
 #[derive(Default)]
@@ -146,8 +145,8 @@ impl Usage {
     /// Writes the section of INFO.
     pub(crate) fn section(&self, statistics: &Statistics, field: &mut Field<'_>) {
         for (number, (owner, Account { connections, work })) in self.accounts.iter().enumerate() {
-            let user = percent::encode(&owner.user, SEPARATORS);
-            let name = percent::encode(owner.name.as_bytes(), SEPARATORS);
+            let user = percent::encode(&owner.user, INFO_SEPARATORS);
+            let name = percent::encode(owner.name.as_bytes(), INFO_SEPARATORS);
             let Work { commands, ticks, input_bytes, output_bytes } = *work;
             let usec = statistics.micros(ticks) as u64;
             let value = format_args!(

@@ -16,6 +16,8 @@ pub struct AckOffsets {
     pub copy: Option<CopyReport>,
     /// The replica's `maxmemory`.
     pub max_memory: u64,
+    /// It is still computing a long write that the primary has announced.
+    pub is_computing: bool,
 }
 
 impl AckOffsets {
@@ -33,8 +35,12 @@ impl AckOffsets {
         let fsynced = self.fsynced.map(|offset| offset.to_string());
         let copy = self.copy.map(|copy| copy.to_string());
         let limit = (self.max_memory != known_max_memory).then(|| self.max_memory.to_string());
-        let (mut words, mut count) = (["REPLCONF", "ACK", &applied, "", "", "", "", "", ""], 3);
-        for (name, value) in [("FACK", &fsynced), ("MAXMEMORY", &limit), ("COPY", &copy)] {
+        let computing = self.is_computing.then(|| "1".to_string());
+        let (mut words, mut count) = ([""; 11], 3);
+        words[..count].copy_from_slice(&["REPLCONF", "ACK", &applied]);
+        let pairs =
+            [("FACK", &fsynced), ("MAXMEMORY", &limit), ("COMPUTING", &computing), ("COPY", &copy)];
+        for (name, value) in pairs {
             if let Some(value) = value {
                 (words[count], words[count + 1], count) = (name, value, count + 2);
             }
@@ -59,6 +65,8 @@ pub(crate) struct PendingFack {
     last_copy: Option<CopyReport>,
     /// The `maxmemory` last reported.
     pub(crate) last_max_memory: u64,
+    /// Whether the last report had a long write in progress, for which the primary waits.
+    was_computing: bool,
 }
 
 impl PendingFack {
@@ -74,6 +82,7 @@ impl PendingFack {
             || self.until.is_some() && reached.fsynced > self.last_sent
             || reached.copy != self.last_copy
             || reached.max_memory != self.last_max_memory
+            || reached.is_computing != self.was_computing
     }
 
     /// Records that an ACK was sent.
@@ -83,6 +92,7 @@ impl PendingFack {
         }
         (self.last_sent, self.last_copy) = (reached.fsynced, reached.copy);
         self.last_max_memory = reached.max_memory;
+        self.was_computing = reached.is_computing;
         self.until = self.until.filter(|until| reached.fsynced < Some(*until));
     }
 }

@@ -17,6 +17,9 @@ const CHUNK: (u64, u64) = ((16 << 10) - COUNTS, (64 << 10) - COUNTS);
 /// Size of the two reference counts at the start of an `Arc` allocation.
 const COUNTS: u64 = 2 * size_of::<usize>() as u64;
 
+/// The most bytes that [`Backlog::at`] returns.
+const MAX_SLICE: usize = 1 << 20;
+
 /// How long an extended backlog keeps each write. That covers a failover, after which replicas and
 /// backups continue from the new primary.
 const RECENT: Span = Span::secs(15);
@@ -32,13 +35,15 @@ pub struct Extension {
 
 /// A chunked buffer of the most recent bytes of the replication stream.
 pub struct Backlog {
-    /// Full chunks, oldest first, each of `chunk` bytes.
-    full: VecDeque<Arc<[u8]>>,
+    /// The complete chunks, oldest first. Most have `chunk` bytes.
+    full: VecDeque<Chunk>,
     chunk: usize,
     /// The chunk being filled.
     tail: Vec<u8>,
     /// Offset of the first byte of `full`, or of `tail` if there is no full chunk.
     base: u64,
+    /// Offset of the first byte of `tail`.
+    tail_start: u64,
     /// First offset that is retained.
     start: u64,
     /// The bytes before this offset are from an earlier process, and only backups may read them.
@@ -50,6 +55,12 @@ pub struct Backlog {
     recent_ends: VecDeque<(Instant, u64)>,
     /// The awaited replica has missed far more than the extension holds.
     has_given_up: bool,
+}
+
+/// A part of the replication stream, at the beginning of `bytes`.
+struct Chunk {
+    bytes: Arc<[u8]>,
+    offsets: Range<u64>,
 }
 
 /// A contiguous part of the backlog.
@@ -77,6 +88,9 @@ impl BacklogSlice<'_> {
 }
 
 impl Backlog {
+    /// An argument of this size is not copied to the backlog, which would stall the event loop.
+    pub const SHARE_FROM: usize = 16 << 20;
+
     /// Creates an empty backlog at the given replication offset that retains `limit` bytes.
     pub fn new(position: u64, limit: u64) -> Self {
         let chunk = (limit / 16).clamp(CHUNK.0, CHUNK.1) as usize;
@@ -85,6 +99,7 @@ impl Backlog {
             chunk,
             tail: Vec::with_capacity(chunk),
             base: position,
+            tail_start: position,
             start: position,
             restored_until: None,
             limit,
@@ -105,7 +120,7 @@ impl Backlog {
 
     /// Returns the offset after the last byte.
     pub fn end(&self) -> u64 {
-        self.base + (self.full.len() * self.chunk + self.tail.len()) as u64
+        self.tail_start + self.tail.len() as u64
     }
 
     /// Returns the first offset available for a partial resync.
@@ -164,8 +179,9 @@ impl Backlog {
     pub fn footprint(&self) -> usize {
         /// Size of the `Arc` header.
         const COUNTS: usize = 2 * size_of::<usize>();
-        let list = self.full.capacity() * size_of::<Arc<[u8]>>();
-        self.full.len() * (self.chunk + COUNTS) + self.tail.capacity() + list
+        let list = self.full.capacity() * size_of::<Chunk>();
+        let full = (self.tail_start - self.base) as usize + self.full.len() * COUNTS;
+        full + self.tail.capacity() + list
     }
 
     /// Adds bytes at the end.
@@ -175,10 +191,34 @@ impl Backlog {
             self.tail.extend_from_slice(&bytes[..n]);
             bytes = &bytes[n..];
             if self.tail.len() == self.chunk {
-                self.full.push_back(Arc::from(self.tail.as_slice()));
-                self.tail.clear();
+                self.complete_tail();
             }
         }
+    }
+
+    /// Adds bytes at the end, and shares them if they are many. The last ones are copied all the
+    /// same, because the backlog keeps those for long, and would keep the whole allocation.
+    pub fn push_shared(&mut self, bytes: &Arc<[u8]>) {
+        if bytes.len() < Self::SHARE_FROM {
+            return self.push(bytes);
+        }
+        let shared = bytes.len() - self.limit.min(Self::SHARE_FROM as u64 - 1) as usize;
+        if !self.tail.is_empty() {
+            self.complete_tail();
+        }
+        self.add_chunk(Arc::clone(bytes), shared);
+        self.push(&bytes[shared..]);
+    }
+
+    fn complete_tail(&mut self) {
+        self.add_chunk(Arc::from(self.tail.as_slice()), self.tail.len());
+        self.tail.clear();
+    }
+
+    fn add_chunk(&mut self, bytes: Arc<[u8]>, len: usize) {
+        let start = self.tail_start;
+        self.tail_start += len as u64;
+        self.full.push_back(Chunk { bytes, offsets: start..self.tail_start });
     }
 
     /// Whether a partial resync can start at this offset.
@@ -186,18 +226,19 @@ impl Backlog {
         (self.start()..=self.end()).contains(&position)
     }
 
-    /// Returns the bytes from an offset to the end of its chunk, or `None` if the offset is at the
+    /// Returns some bytes from an offset on, or `None` if the offset is at the
     /// end of the stream or no longer retained.
     pub fn at(&self, position: u64) -> Option<BacklogSlice<'_>> {
-        let from = usize::try_from(position.checked_sub(self.base)?).ok()?;
-        let (index, within) = (from / self.chunk, from % self.chunk);
-        match self.full.get(index) {
-            Some(chunk) => Some(BacklogSlice::Shared(Arc::clone(chunk), within..self.chunk)),
-            None if index == self.full.len() && within < self.tail.len() => {
-                Some(BacklogSlice::Fresh(&self.tail[within..]))
-            }
-            None => None,
+        if let Some(within) = position.checked_sub(self.tail_start) {
+            let rest = self.tail.get(usize::try_from(within).ok()?..)?;
+            return (!rest.is_empty()).then_some(BacklogSlice::Fresh(rest));
         }
+        let index = self.full.partition_point(|chunk| chunk.offsets.end <= position);
+        let Chunk { bytes, offsets } = self.full.get(index)?;
+        let start = position.checked_sub(offsets.start)? as usize;
+        // Readers limit what they queue, so a shared argument is returned in parts.
+        let end = ((offsets.end - offsets.start) as usize).min(start + MAX_SLICE);
+        Some(BacklogSlice::Shared(Arc::clone(bytes), start..end))
     }
 
     /// Discards bytes beyond the size limit and the extension, except those from `needed` (the
@@ -207,9 +248,8 @@ impl Backlog {
         let history = self.end().saturating_sub(len);
         let keep = needed.map_or(history, |needed| needed.min(history)).max(self.start);
         self.start = keep;
-        let chunk = self.chunk as u64;
-        while self.base + chunk <= keep && self.full.pop_front().is_some() {
-            self.base += chunk;
+        while let Some(chunk) = self.full.pop_front_if(|chunk| chunk.offsets.end <= keep) {
+            self.base = chunk.offsets.end;
         }
     }
 }
@@ -248,6 +288,22 @@ mod tests {
         assert!(!backlog.contains(200_999));
         assert!(!backlog.contains(301_001));
         assert!(backlog.footprint() < 300_000);
+    }
+
+    #[test]
+    fn a_huge_argument_is_shared_until_its_readers_have_it() {
+        let huge: Arc<[u8]> = (0..Backlog::SHARE_FROM + 5).map(|i| (i % 251) as u8).collect();
+        let mut backlog = Backlog::new(7, 1000);
+        backlog.push(b"head");
+        backlog.push_shared(&huge);
+        backlog.push(b"end");
+        backlog.trim(Some(9));
+        assert!(read(&backlog, 9) == [b"ad", &huge[..], b"end"].concat());
+        assert_eq!(Arc::strong_count(&huge), 2);
+        backlog.trim(None);
+        assert_eq!(Arc::strong_count(&huge), 1);
+        assert_eq!(read(&backlog, backlog.start()), [&huge[huge.len() - 997..], b"end"].concat());
+        assert!(backlog.footprint() < 100_000);
     }
 
     #[test]

@@ -41,6 +41,8 @@ pub struct Replica {
     pub fsynced: Option<u64>,
     /// Its `maxmemory`; 0 if it has none, or is not a Holdfast server.
     pub max_memory: u64,
+    /// It is still computing a long write that this primary has announced.
+    pub is_computing: bool,
     /// When it last sent an ACK or consumed part of its snapshot.
     pub last_seen: Instant,
     /// When it sent PSYNC or SYNC.
@@ -274,9 +276,9 @@ impl Replicas {
             }
             _ => None,
         };
-        if let Some(pair) =
-            words[1..].as_chunks::<2>().0.iter().find(|pair| pair[0] == b"MAXMEMORY")
-        {
+        let pairs = words[1..].as_chunks::<2>().0;
+        replica.is_computing = pairs.iter().any(|pair| pair[0] == b"COMPUTING");
+        if let Some(pair) = pairs.iter().find(|pair| pair[0] == b"MAXMEMORY") {
             replica.max_memory = number::parse_u64(pair[1]).unwrap_or(replica.max_memory);
         }
         if replica.stage == ReplicaState::Loading && !replica.snapshot_only {
@@ -522,6 +524,7 @@ impl Replica {
             acked: 0,
             fsynced: None,
             max_memory: 0,
+            is_computing: false,
             last_seen: now,
             sync_requested_at: now,
             snapshot_only: false,

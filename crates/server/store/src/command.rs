@@ -37,7 +37,7 @@ mod zset;
 
 pub use args::Args;
 pub use block::{Block, WakeCondition};
-pub use cost::{Cost, Estimator, Method, estimator};
+pub use cost::{Cost, Estimator, Method, estimated_from, estimator};
 pub use hash::import_hash;
 pub use object::encoding_name;
 

@@ -1,7 +1,12 @@
 //! The effects of a command: commands to propagate to replicas and the AOF, and key events.
 
 use crate::events::{Event, EventClasses, KeyEvents};
+use std::sync::Arc;
+use wire::reply::{Protocol, Reply};
 use wire::request::encode;
+
+/// An argument that belongs at this position of the encoded commands, and has not been copied.
+pub type SharedArgument = (usize, Arc<[u8]>);
 
 /// The effects of the current command.
 ///
@@ -16,6 +21,9 @@ pub struct Effects {
     commands: u32,
     independent: bool,
     bytes: Vec<u8>,
+    /// The huge arguments of the running request, if they may be shared instead of copied.
+    offered: Vec<Arc<[u8]>>,
+    shared: Vec<SharedArgument>,
     key_events: KeyEvents,
 }
 
@@ -86,13 +94,80 @@ impl Effects {
             return;
         }
         self.commands += 1;
-        encode(args, &mut self.bytes);
+        if self.offered.is_empty() {
+            encode(args, &mut self.bytes);
+        } else {
+            self.encode_sharing(args);
+        }
+    }
+
+    #[cold]
+    fn encode_sharing(&mut self, args: &[&[u8]]) {
+        // A request is encoded as a reply with the same strings is.
+        let mut encoded = Reply::new(&mut self.bytes, Protocol::Resp2);
+        encoded.array(args.len());
+        for &arg in args {
+            match self.offered.iter().find(|body| std::ptr::eq(&body[..], arg)) {
+                Some(body) => {
+                    encoded.bulk_header(arg.len());
+                    self.shared.push((encoded.position(), Arc::clone(body)));
+                    encoded.bulk_trailer();
+                }
+                None => encoded.bulk(arg),
+            }
+        }
+    }
+
+    /// Leaves these arguments of a request out of its encoded commands, until
+    /// [`Effects::end_sharing`]. The caller has to add them from [`Effects::take_shared`].
+    pub fn begin_sharing(&mut self, arguments: Vec<Arc<[u8]>>) {
+        self.offered = arguments;
+    }
+
+    /// The handler of the request with these arguments has returned.
+    pub fn end_sharing(&mut self, args: &[&[u8]]) {
+        if std::mem::take(&mut self.verbatim) {
+            self.command(0, args);
+        }
+        self.offered.clear();
+    }
+
+    /// Takes the arguments that the encoded commands lack.
+    #[inline]
+    pub fn take_shared(&mut self) -> Vec<SharedArgument> {
+        std::mem::take(&mut self.shared)
     }
 
     /// Marks the effects as deletions of expired keys found in passing. They are propagated without
     /// MULTI/EXEC.
     pub fn mark_independent(&mut self) {
         self.independent = true;
+    }
+
+    /// Whether this command is the only effect.
+    pub(crate) fn is_only(&self, args: &[&[u8]]) -> bool {
+        let is_encoded = || {
+            let mut bytes = Vec::new();
+            encode(args, &mut bytes);
+            bytes == self.bytes
+        };
+        !self.verbatim
+            && self.commands == 1
+            && args.iter().map(|arg| arg.len()).sum::<usize>() < self.bytes.len()
+            && is_encoded()
+    }
+
+    /// Takes over the effects of a handler that has run on a copy of keys of the database `db`.
+    pub(crate) fn append(&mut self, other: &mut Effects, db: u32) {
+        self.changes += other.changes;
+        if self.recording {
+            self.verbatim |= other.verbatim;
+            self.commands += other.commands;
+            self.bytes.append(&mut other.bytes);
+        }
+        for (event, _, key) in other.key_events.iter() {
+            self.notify(event, db, key);
+        }
     }
 
     /// Changes since the last [`Effects::take`].

@@ -7,7 +7,7 @@ use crate::access::AccessClock;
 use crate::command::{Context, Counters, Data, Expired, Handler, Request};
 use crate::effects::Effects;
 use crate::keyspace::{DbSlot, Keyspace};
-use crate::table::Hash;
+use crate::table::{EntryRef, Hash};
 use crate::thresholds::Thresholds;
 use crate::value::EntryCopy;
 use machine::Splice;
@@ -20,18 +20,22 @@ const HEAD_BYTES: usize = 16 << 10;
 /// The rest is divided into parts of this size, each of which is freed when it has been sent.
 pub(crate) const PART_BYTES: usize = 1 << 20;
 
-/// A request with everything that its handler needs.
-pub struct FrozenRead {
+/// A request, with a keyspace that has only its keys.
+pub(crate) struct FrozenRequest {
     handler: Handler,
     args: Vec<Vec<u8>>,
     /// The hash of the first key.
     hash: Hash,
     protocol: Protocol,
-    keyspace: Keyspace,
+    pub(crate) keyspace: Keyspace,
     now: u64,
+    access: AccessClock,
     expired: Expired,
     thresholds: Thresholds,
 }
+
+/// A read with everything that its handler needs.
+pub struct FrozenRead(FrozenRequest);
 
 /// A reply as bytes and the shared parts between them.
 pub struct SplicedReply {
@@ -41,37 +45,40 @@ pub struct SplicedReply {
     pub parts: Vec<Splice>,
 }
 
-impl FrozenRead {
-    /// Looks up the keys of a command that has an [estimator](crate::command::estimator). That
-    /// counts, touches and expires them as the handler would.
-    pub fn new(
+impl FrozenRequest {
+    /// It has no key yet.
+    pub(crate) fn new(
         data: &mut Data<'_>,
-        (spec, handler): (&Command, Handler),
-        &Request { args, hash, .. }: &Request<'_>,
+        handler: Handler,
+        request: &Request<'_>,
         protocol: Protocol,
     ) -> Self {
-        let mut keyspace = data.keyspace.scratch_database();
-        for key in key_positions(spec, args).into_iter().map(|key| args[key.index]) {
-            let hash = keyspace.hash(key);
-            if let Some(entry) = data.read(hash, key) {
-                EntryCopy::of(entry).put(keyspace.edit(DbSlot::default(), hash, key));
-            }
-        }
-        FrozenRead {
+        FrozenRequest {
             handler,
-            args: args.iter().map(|arg| arg.to_vec()).collect(),
-            hash,
+            args: request.args.iter().map(|arg| arg.to_vec()).collect(),
+            hash: request.hash,
             protocol,
-            keyspace,
+            keyspace: data.keyspace.scratch_database(),
             now: data.now,
+            access: data.access,
             expired: data.expired,
             thresholds: data.thresholds.clone(),
         }
     }
 
-    /// Runs the handler, and releases the keys. A reply of up to `expected_len` bytes is never
-    /// copied to a larger buffer.
-    pub fn run(mut self, expected_len: usize) -> SplicedReply {
+    /// Adds a copy of a key.
+    pub(crate) fn add(&mut self, entry: EntryRef<'_>) {
+        let hash = self.keyspace.hash(entry.key());
+        EntryCopy::of(entry).put(self.keyspace.edit(DbSlot::default(), hash, entry.key()));
+    }
+
+    /// Runs the handler. A reply of up to `expected_len` bytes is never copied to a larger buffer.
+    pub(crate) fn run(
+        &mut self,
+        effects: &mut Effects,
+        counters: &mut Counters,
+        expected_len: usize,
+    ) -> (Vec<u8>, Vec<Splice>) {
         let args: Vec<&[u8]> = self.args.iter().map(Vec::as_slice).collect();
         let request = Request { args: &args, hash: self.hash, bodies: &[] };
         let (mut bytes, mut splices) = (Vec::with_capacity(expected_len), Vec::new());
@@ -80,10 +87,10 @@ impl FrozenRead {
                 keyspace: &mut self.keyspace,
                 db_slot: DbSlot::default(),
                 now: self.now,
-                access: AccessClock::default(),
+                access: self.access,
                 expired: self.expired,
-                effects: &mut Effects::default(),
-                counters: &mut Counters::default(),
+                effects,
+                counters,
                 thresholds: &self.thresholds,
             },
             reply: Reply::new(&mut bytes, self.protocol),
@@ -91,13 +98,39 @@ impl FrozenRead {
             block: &mut None,
         };
         (self.handler)(&mut context, &request);
+        (bytes, splices)
+    }
+}
+
+impl FrozenRead {
+    /// Looks up the keys of a command that has an [estimator](crate::command::estimator). That
+    /// counts, touches and expires them as the handler would.
+    pub fn new(
+        data: &mut Data<'_>,
+        (spec, handler): (&Command, Handler),
+        request: &Request<'_>,
+        protocol: Protocol,
+    ) -> Self {
+        let mut frozen = FrozenRequest::new(data, handler, request, protocol);
+        for key in key_positions(spec, request.args).into_iter().map(|key| request.arg(key.index)) {
+            if let Some(entry) = data.read(data.keyspace.hash(key), key) {
+                frozen.add(entry);
+            }
+        }
+        FrozenRead(frozen)
+    }
+
+    /// Runs the handler, and releases the keys.
+    pub fn run(mut self, expected_len: usize) -> SplicedReply {
+        let (effects, counters) = (&mut Effects::default(), &mut Counters::default());
+        let (bytes, splices) = self.0.run(effects, counters, expected_len);
         SplicedReply::of(bytes, splices)
     }
 }
 
 impl SplicedReply {
     /// Divides a reply from its end, so that the buffer shrinks while the parts are allocated.
-    fn of(mut bytes: Vec<u8>, splices: Vec<Splice>) -> Self {
+    pub(crate) fn of(mut bytes: Vec<u8>, splices: Vec<Splice>) -> Self {
         let head_len = splices.first().map_or(bytes.len(), |first| first.at).min(HEAD_BYTES);
         let mut parts = Vec::new();
         for splice in splices.into_iter().rev() {

@@ -36,6 +36,10 @@ fn accounts(info: &Info) -> BTreeMap<(&str, &str), &str> {
 /// The load between two readings of one process.
 pub(crate) fn between(earlier: &Info, later: &Info, elapsed: Duration) -> Vec<ClientLoad> {
     let earlier = accounts(earlier);
+    if earlier.is_empty() {
+        // That reading has failed: it would at least show the connection that has asked.
+        return Vec::new();
+    }
     let load = |(owner @ (user, name), line): ((&str, &str), &str)| {
         let before = earlier.get(&owner).copied().unwrap_or_default();
         // CONFIG RESETSTAT lowers the counters.

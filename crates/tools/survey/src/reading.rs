@@ -123,8 +123,8 @@ impl Reading {
         let socket = Some(connection.peer_address()?);
         let mut reading = Reading { info, socket, ping, ..Reading::default() };
         if reading.info.field("holdfast_version").is_some() && reading.info.mode() != "sentinel" {
-            let clients = reading.ask(connection, &["INFO", "clientstats"])?;
-            reading.info.0 += &text(&clients).unwrap_or_default();
+            let sections = reading.ask(connection, &["INFO", "clientstats", "keyprefixes"])?;
+            reading.info.0 += &text(&sections).unwrap_or_default();
         }
         match reading.info.mode() {
             "sentinel" => reading.read_groups(connection)?,

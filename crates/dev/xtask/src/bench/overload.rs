@@ -92,7 +92,8 @@ fn entry_names(topology: &str) -> [String; 2] {
 impl Setup {
     /// The proxy is a replica's.
     fn holdfast(executable: &Path, topology: &str, directives: &str) -> Result<Self> {
-        let directives = format!("deployment-replicas 2\n{directives}");
+        // With 20,000 file descriptors, the default leaves the proxy too few for `connections`.
+        let directives = format!("deployment-replicas 2\nmaxclients 6000\n{directives}");
         let mut declared = Deployment::declare_without_password(3, &directives);
         declared.executable = Some(executable.into());
         let deployment = declared.try_start()?;

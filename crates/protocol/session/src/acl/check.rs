@@ -59,6 +59,11 @@ impl User {
         })
     }
 
+    /// Whether the user may read every key, and so see the names of any.
+    pub fn may_read_all_keys(&self) -> bool {
+        self.selectors.iter().any(|selector| selector.allows_every_key(READ))
+    }
+
     /// Whether the user may write every key, as the source of a slot migration must.
     pub fn may_write_any_key(&self) -> bool {
         self.selectors.iter().any(|selector| selector.allows_every_key(WRITE))

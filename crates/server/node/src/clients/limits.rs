@@ -12,6 +12,9 @@ use std::collections::BTreeMap;
 /// The lowest effective `maxmemory-clients`. Below it, no client could even correct the setting.
 const MIN_MAXMEMORY_CLIENTS: u64 = 128 << 10;
 
+/// The replication stream that a server keeps for a replica even if it is short of memory.
+const LEAST_REPLICA_LIMIT: u64 = 8 << 20;
+
 /// Soft-limit timers and disconnection counters.
 #[derive(Default)]
 pub(crate) struct ClientLimits {
@@ -42,6 +45,8 @@ pub(crate) struct LimitContext<'n> {
     pub(crate) backlog_limit: u64,
     /// The bytes of the replication stream that do not count towards a replica's limits.
     pub(crate) exempt_bytes: u64,
+    /// The kernel may soon kill this server.
+    pub(crate) is_short_of_memory: bool,
 }
 
 impl LimitContext<'_> {
@@ -68,6 +73,10 @@ impl LimitContext<'_> {
     fn limit(&self, kind: ClientType) -> OutputLimit {
         let limits = self.config.clients.output;
         match kind {
+            // Losing a replica that lags is better than losing its primary.
+            ClientType::Replica if self.is_short_of_memory => {
+                OutputLimit { hard: self.backlog_limit.max(LEAST_REPLICA_LIMIT), ..limits.replica }
+            }
             // A limit below the backlog size would abort a partial resync that has just started.
             ClientType::Replica if limits.replica.hard > 0 => {
                 OutputLimit { hard: limits.replica.hard.max(self.backlog_limit), ..limits.replica }

@@ -12,7 +12,7 @@ use wire::command::CommandId;
 use wire::words::one_line;
 
 /// The sections in INFO's order, and whether each is shown by default.
-const SECTIONS: [(&str, bool); 15] = [
+const SECTIONS: [(&str, bool); 16] = [
     ("server", true),
     ("clients", true),
     ("memory", true),
@@ -27,6 +27,7 @@ const SECTIONS: [(&str, bool); 15] = [
     ("latencystats", false),
     ("cluster", true),
     ("deployment", true),
+    ("keyprefixes", false),
     ("keyspace", true),
 ];
 
@@ -57,7 +58,7 @@ impl Node {
         for (name, by_default) in SECTIONS {
             let exists = name != "deployment" || self.config.is_declared();
             // Tools that read all sections expect those of Redis.
-            let is_in_all = all && name != "clientstats";
+            let is_in_all = all && !matches!(name, "clientstats" | "keyprefixes");
             if exists && (is_in_all || named(name) || (default && by_default)) {
                 if !text.is_empty() {
                     text.push_str("\r\n");
@@ -124,6 +125,10 @@ impl Node {
             "cpu" => self.cpu_section(&mut field),
             "commandstats" => self.command_section(&mut field),
             "clientstats" => self.usage.section(&self.statistics, &mut field),
+            "keyprefixes" if asking.is_some_and(|session| session.user().may_read_all_keys()) => {
+                self.memory.growth().section(&mut field);
+            }
+            "keyprefixes" => {}
             "latencystats" => self.latency_section(&mut field),
             "errorstats" => {
                 for (word, count) in self.statistics.errors() {
@@ -293,6 +298,7 @@ impl Node {
         field("evicted_scripts", &self.scripting.evicted());
         field("stopped_scripts", &self.scripting.guard().stopped());
         field("long_reads", &self.long_reads.count());
+        field("long_writes", &self.long_writes.count());
         let [total, current] = self.memory.exceeded_millis(now);
         field("total_eviction_exceeded_time", &total);
         field("current_eviction_exceeded_time", &current);

@@ -191,7 +191,12 @@ impl Node {
             splices: &mut self.data.splices,
             block: &mut self.data.block,
         };
-        handler(&mut context, &request);
+        if self.long_writes.is_on() && self.long_writes.install(spec, args, &mut context) {
+            // Only an error matters, and the rest of the reply may be huge.
+            self.data.splices.clear();
+        } else {
+            handler(&mut context, &request);
+        }
         for splice in self.data.splices.drain(..).rev() {
             reply.splice(splice.at..splice.at, splice.bytes[splice.range].iter().copied());
         }

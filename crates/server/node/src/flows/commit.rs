@@ -9,7 +9,7 @@ use crate::node::Node;
 use crate::replication_stream::Change;
 use authority::access::Operation;
 use config::DEFAULT_BACKLOG_SIZE;
-use machine::{Now, Out, Span};
+use machine::{Now, Out, ProcessMetrics, Span};
 use replication::Extension;
 use store::effects::EffectsSummary;
 use store::events::{Event, EventClasses};
@@ -31,7 +31,8 @@ impl Node {
         let primary = self.role.is_primary();
         if self.stream.has_backlog() && primary && (taken.verbatim || taken.commands > 0) {
             let effects = &self.data.encoded;
-            let change = Change { db, taken, effects, args, raw };
+            let shared = &self.data.effects.take_shared();
+            let change = Change { db, taken, effects, shared, args, raw };
             match self.config.admission.renames.new_name(args).filter(|_| taken.verbatim) {
                 None => self.stream.write(&change),
                 Some(name) => self.stream.write_renamed(&change, &name),
@@ -195,7 +196,8 @@ impl Node {
         let used = self.memory.counted();
         let backlog = self.stream.backlog().map_or(0, |backlog| backlog.footprint() as u64);
         let resident = self.metrics.memory_resident.saturating_sub(backlog);
-        let free = self.metrics.capacity.usable().saturating_sub(resident.max(used));
+        let taken = resident.max(used) + ProcessMetrics::HEADROOM;
+        let free = self.metrics.capacity.usable().saturating_sub(taken);
         let copies = self.member.copy_count();
         let awaits_replica = copies as u64 <= self.config.deployment.replicas;
         // After a failover, the replicas and a backup come online one by one. What each of them is

@@ -94,6 +94,21 @@ impl Node {
         self.is_member() && self.memory.reserve_mut().admits(effect, excess, maxmemory)
     }
 
+    /// The most that the allocator may hand out before the kernel might kill this server. The
+    /// process also takes memory that the allocator does not count, such as partly used pages.
+    pub(crate) fn memory_ceiling(&self) -> Option<u64> {
+        let uncounted = self.metrics.memory_resident.saturating_sub(self.metrics.memory_allocated);
+        Some(self.config.memory_ceiling()?.saturating_sub(uncounted))
+    }
+
+    /// Whether a write may run without an eviction before it. A cache is always full, so it may
+    /// exceed its limit by a sixteenth for a while.
+    pub(crate) fn may_defer_eviction(&self, out: &Out) -> bool {
+        let memory = &self.config.memory;
+        let margin = if memory.policy.order.is_some() { memory.limit / 16 } else { 0 };
+        memory.limit == 0 || self.excess(out) <= margin
+    }
+
     /// Evicts at the end of an event-loop iteration, whatever caused memory use to grow.
     pub(crate) fn enforce_maxmemory(&mut self, units: u32, now: Now, out: &mut Out) {
         let left = self.memory.next_turn(self.config.memory.tenacity);
@@ -213,6 +228,7 @@ impl Node {
             replica_links: &self.replica_links,
             config: &self.config,
             end: self.stream.end(),
+            is_short_of_memory: self.metrics.is_short_of_memory(),
             backlog_limit: self.stream.backlog().map_or(0, replication::Backlog::extended_limit),
             exempt_bytes: self
                 .member

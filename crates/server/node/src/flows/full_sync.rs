@@ -268,6 +268,9 @@ impl Node {
             }
             Some(NewDataset::File(path)) => {
                 self.data.clear(&proof);
+                if let Some(ceiling) = self.memory_ceiling() {
+                    self.memory.make_room_for_load(&mut self.data.keyspace, ceiling, out);
+                }
                 self.follow_hash_seed();
                 self.notify_dataset_replaced();
                 out.log(

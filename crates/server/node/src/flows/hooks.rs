@@ -27,7 +27,7 @@ impl Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
             acl, certificates, slot_import, slot_pause, replays, isolation, proxy_start, member,
-            long_reads, turns, usage, user_pacing,
+            long_reads, long_writes, turns, usage, user_pacing,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
@@ -63,6 +63,7 @@ impl Node {
         limits.forget(conn);
         listings.forget(conn);
         long_reads.take(conn);
+        long_writes.take(conn);
         turns.forget(conn);
         user_pacing.take(conn);
         monitors.forget(conn);
@@ -90,7 +91,7 @@ impl Node {
         #[rustfmt::skip]
         let Node {
             config, primary_link, waits, snapshot, files, recovery, pause, scripting, migrations,
-            blocking, failover, shutdown, switches, next_cron, member, user_pacing,
+            blocking, failover, shutdown, switches, next_cron, member, user_pacing, long_writes,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
             replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
             statistics: _, certificates: _, event_log: _, slot_export: _, slot_import: _,
@@ -109,6 +110,7 @@ impl Node {
             primary_link.deadline(config).filter(|_| !self.holds_link()),
             primary_link.snapshot_deadline(&config.rdb),
             waits.deadline(),
+            long_writes.deadline().filter(|_| !pause.is_on()),
             snapshot.deadline(),
             files.deadline(config),
             recovery.deadline().filter(|_| !files.is_loading() && !recovery.is_closing()),

@@ -64,6 +64,7 @@ impl Node {
             fsynced: self.files.aof().fsynced_offset().map(|synced| synced.min(applied)),
             copy: self.member.copy_report(),
             max_memory: self.reported_memory_limit(),
+            is_computing: self.long_writes.is_computing_for_primary(),
         }
     }
 
@@ -231,9 +232,10 @@ impl Node {
         self.apply_stream(bytes, now, out)
     }
 
-    /// Whether the replication stream waits for the AOF. It does not while an election needs it.
+    /// Whether the replication stream waits for the AOF or for a snapshot. It does not while an
+    /// election needs it. Only a lossless primary waits in turn, so that no unread write is lost.
     pub(crate) fn awaits_disk(&self) -> bool {
-        self.files.aof().is_backed_up()
+        (self.files.aof().is_backed_up() || self.snapshot.slows_writers() && self.is_member())
             && self.clustering.as_ref().is_none_or(|clustering| clustering.draining().is_none())
     }
 

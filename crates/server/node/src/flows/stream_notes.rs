@@ -19,6 +19,7 @@ impl Node {
             StreamNote::Messages(text) if let Some(table) = self.member.reply_table_mut() => {
                 table.messages_mut().apply_note(text);
             }
+            StreamNote::LongWrite(text) => self.expect_long_write(text, now, out),
             _ => {}
         }
     }
@@ -48,7 +49,8 @@ impl Node {
             // Only the reply table reads these.
             StreamNote::BeginGroup | StreamNote::EndGroup(_) => {}
             // These are out of date in an AOF.
-            StreamNote::ReplacePrimary(_) | StreamNote::Takeover(_) | StreamNote::Messages(_) => {}
+            StreamNote::ReplacePrimary(_) | StreamNote::Takeover(_) => {}
+            StreamNote::Messages(_) | StreamNote::LongWrite(_) => {}
         }
     }
 }

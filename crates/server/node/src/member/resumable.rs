@@ -277,9 +277,10 @@ fn record<'r>(
     } else if has_written
         && !waiting.is_for(Awaited::Elements)
         && !waiting.is_for(Awaited::LongRead)
+        && !waiting.is_for(Awaited::LongWrite)
     {
-        // Those two have only expired a key, and are logged when they reply. Any other command has
-        // had its effect, and replies later.
+        // Those three have only expired a key, and are logged when they reply. Any other command
+        // has had its effect, and replies later.
         recorder.finish(None, true);
     }
 }

@@ -56,6 +56,7 @@ impl Node {
         let mut delayed = self.pause.take_of(&clients);
         delayed.extend(clients.iter().filter_map(|conn| self.blocking.take(*conn)));
         delayed.extend(clients.iter().filter_map(|conn| self.long_reads.take(*conn)));
+        delayed.extend(clients.iter().filter_map(|conn| self.long_writes.take(*conn)));
         delayed.extend(clients.iter().filter_map(|conn| self.user_pacing.take(*conn)));
         let delayed: BTreeMap<ConnId, DelayedRequest> =
             delayed.into_iter().map(|request| (request.conn, request)).collect();
@@ -92,6 +93,7 @@ fn can_move(session: &Session) -> bool {
     waiting.end(Awaited::Pause);
     waiting.end(Awaited::Elements);
     waiting.end(Awaited::LongRead);
+    waiting.end(Awaited::LongWrite);
     waiting.end(Awaited::UserLimit);
     session.modes == restorable
         && !waiting.is_on()

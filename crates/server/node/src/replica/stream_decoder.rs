@@ -233,7 +233,7 @@ impl StreamDecoder {
     ) -> bool {
         let any = taken.complete > 0;
         if any {
-            self.held.drain(..).for_each(|held| stream.append_raw(&held));
+            self.held.drain(..).for_each(|held| stream.append_shared(&held));
             stream.append_raw(&bytes[..taken.complete]);
             stream.finish_chunk();
         }

@@ -22,7 +22,7 @@ fn change<'c>(
     taken: EffectsSummary,
     effects: &'c [u8],
 ) -> Change<'c> {
-    Change { db, taken, effects, args, raw: b"" }
+    Change { db, taken, effects, shared: &[], args, raw: b"" }
 }
 
 /// What was written from a position on, with the command's names only.

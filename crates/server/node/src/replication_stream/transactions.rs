@@ -63,6 +63,11 @@ impl ReplicationStream {
         self.transaction.as_ref().is_none_or(|own| !own.muted && own.savepoint.is_none())
     }
 
+    /// Whether effects are being buffered.
+    pub(crate) fn has_transaction(&self) -> bool {
+        self.transaction.is_some()
+    }
+
     /// Starts buffering effects as one transaction.
     pub(crate) fn begin_transaction(&mut self) {
         let earlier_messages = self.messages.len();

@@ -2,7 +2,7 @@
 
 use super::{EXEC, MULTI, ReplicationStream};
 use crate::stream_note::StreamNote;
-use store::effects::EffectsSummary;
+use store::effects::{EffectsSummary, SharedArgument};
 use wire::command::{self, CommandId};
 use wire::request::encode;
 
@@ -12,6 +12,8 @@ pub(crate) struct Change<'c> {
     pub(crate) taken: EffectsSummary,
     /// Its effects, encoded.
     pub(crate) effects: &'c [u8],
+    /// The arguments that `effects` lacks. A transaction has none.
+    pub(crate) shared: &'c [SharedArgument],
     /// The request, which may be an effect itself.
     pub(crate) args: &'c [&'c [u8]],
     /// The request as received, if it arrived in one piece.
@@ -48,7 +50,13 @@ impl ReplicationStream {
         if bracket {
             backlog.push(MULTI);
         }
-        backlog.push(change.effects);
+        let mut done = 0;
+        for (position, argument) in change.shared {
+            backlog.push(&change.effects[done..*position]);
+            backlog.push_shared(argument);
+            done = *position;
+        }
+        backlog.push(&change.effects[done..]);
         if verbatim && change.raw.is_empty() {
             let mut request = Vec::new();
             encode(change.args, &mut request);
@@ -73,7 +81,7 @@ impl ReplicationStream {
             independent: false,
             ..change.taken
         };
-        self.write(&Change { db: change.db, taken, effects: &effects, args: &args, raw: &[] });
+        self.write(&Change { taken, effects: &effects, args: &args, raw: &[], ..*change });
     }
 
     /// Reads such a note of the primary or the AOF.

@@ -138,7 +138,8 @@ impl Node {
         if self.active_gates & gate::MEMORY == 0 || !(queued || demands & gate::MEMORY != 0) {
             return demands;
         }
-        if self.ensure_memory(session, cx)
+        if self.long_writes.is_resuming()
+            || self.ensure_memory(session, cx)
             || self.fits_in_reserve(queue_effect(spec, session), cx.out)
         {
             demands & !gate::MEMORY

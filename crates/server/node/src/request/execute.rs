@@ -8,11 +8,12 @@ use crate::memory::QueueEffect;
 use crate::node::Node;
 use authority::access::{Operation, Verdict};
 use machine::{Now, Out};
+use replication::Backlog;
 use session::acl::Violation;
 use session::gate::is_subscription;
 use session::{Awaited, Handled, Replies, ServerContext, Session, admission, gate};
 use store::access::AccessClock;
-use store::command::{Context, Data, Estimator, Expired, Handler, Request};
+use store::command::{Estimator, Expired, Handler, Request};
 use store::effects::EffectsSummary;
 use store::keyspace::DbSlot;
 use wire::command::{self, Command, CommandId};
@@ -27,6 +28,8 @@ pub(crate) struct CommandDispatch {
     pub(crate) handler: Option<Handler>,
     /// Predicts its cost, if that can be far above the size of the request.
     pub(crate) estimator: Option<Estimator>,
+    /// The fewest words of a request that the estimator is called for.
+    estimated_from: u8,
     /// Its running time is bounded by the size of the request.
     pub(crate) brief: bool,
     pub(crate) queue_effect: QueueEffect,
@@ -40,6 +43,7 @@ pub(crate) fn specs() -> Vec<CommandDispatch> {
             demands: gate::demands(spec) | if accesses_data(spec) { gate::DATA } else { 0 },
             handler: store::command::handler(spec.id),
             estimator: store::command::estimator(spec.id),
+            estimated_from: store::command::estimated_from(spec.id),
             brief: spec.flags.has(command::flag::FAST) || spec.complexity.starts_with("O(1)"),
             queue_effect: QueueEffect::of(spec),
         })
@@ -65,6 +69,7 @@ fn may_write_by_script(spec: &Command) -> bool {
 fn ends_later(session: &Session) -> bool {
     session.waiting.is_for(Awaited::Script) && !session.modes.script
         || session.waiting.is_for(Awaited::LongRead)
+        || session.waiting.is_for(Awaited::LongWrite)
 }
 
 /// Answers CLIENT MAINT_NOTIFICATIONS for a replica set's proxy, which sends the notifications.
@@ -142,11 +147,16 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         let start = cx.buffer.len();
-        let CommandDispatch { handler, estimator, queue_effect, .. } = self.specs[spec.id as usize];
+        let CommandDispatch { handler, estimator, estimated_from, queue_effect, .. } =
+            self.specs[spec.id as usize];
         match handler {
             Some(handler)
                 if let Some(estimator) = estimator
+                    && call.request.args.len() >= usize::from(estimated_from)
                     && self.divert_long_read((spec, handler, estimator), session, call, cx) => {}
+            Some(handler) if !call.request.bodies.is_empty() => {
+                self.apply_sharing(handler, session, call, cx);
+            }
             Some(handler) => {
                 let db_slot = DbSlot::new(session.db, call.slot);
                 self.apply(handler, session, db_slot, &call.request, cx);
@@ -416,10 +426,10 @@ impl Node {
             return;
         }
         let may_wait = ignores_script || !self.scripting.is_slow();
-        if may_wait && self.hold_for_move(spec, session, call) {
+        if may_wait && self.hold_for_move(spec, session, call, cx.out) {
             return;
         }
-        if may_wait && !ignores_script && self.hold_for_pause(spec, session, call) {
+        if may_wait && !ignores_script && self.hold_for_pause(spec, session, call, cx.out) {
             return;
         }
         if self.hold_for_user_limit(spec, session, call, cx) {
@@ -438,6 +448,10 @@ impl Node {
             }
         } else {
             self.run_observed(spec, session, call, cx);
+        }
+        if session.waiting.is_for(Awaited::LongWrite) {
+            // Its second run has to find ASKING and CLIENT REPLY SKIP as they are.
+            return;
         }
         end_asking(Some(spec.id), session);
         end_caching(spec, session);
@@ -499,8 +513,9 @@ impl Node {
         if session.push.tracked.is_some() && spec.flags.has(command::flag::READONLY) && !calls {
             self.remember_read(spec, session, call.request.args);
         }
-        // Monitors already saw a blocked request when it first arrived.
-        if !shown {
+        // Monitors already saw a blocked request when it first arrived, and see a long write when
+        // it takes effect.
+        if !shown && !session.waiting.is_for(Awaited::LongWrite) {
             self.monitors.feed(spec, &*session, call.request.args, cx.now.wall, cx.buffer, cx.out);
         }
     }
@@ -552,23 +567,36 @@ impl Node {
         request: &Request<'_>,
         cx: &mut RequestContext<'_>,
     ) {
-        let now = cx.now.wall.millis();
-        let mut context = Context {
-            data: Data {
-                keyspace: &mut self.data.keyspace,
-                db_slot: place,
-                now,
-                access: cx.stamp,
-                expired: self.data.expired,
-                effects: &mut self.data.effects,
-                counters: &mut self.data.counters,
-                thresholds: &self.config.memory.thresholds,
-            },
-            reply: Reply::new(cx.buffer, session.protocol),
-            splices: &mut self.data.splices,
-            block: &mut self.data.block,
-        };
-        handler(&mut context, request);
+        let reply = Reply::new(cx.buffer, session.protocol);
+        let thresholds = &self.config.memory.thresholds;
+        handler(&mut self.data.context(place, cx.now, cx.stamp, thresholds, reply), request);
+    }
+
+    /// Runs a data command that has a large argument. The backlog shares a huge one, unless the
+    /// effects have to be rewritten or copied elsewhere.
+    #[cold]
+    fn apply_sharing(
+        &mut self,
+        handler: Handler,
+        session: &Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) {
+        let huge = call.request.bodies.iter().filter(|body| body.len() >= Backlog::SHARE_FROM);
+        let huge = Vec::from_iter(huge.cloned());
+        let is_shared = !huge.is_empty()
+            && self.role.is_primary()
+            && self.stream.has_backlog()
+            && !self.stream.has_transaction()
+            && self.slot_export.is_none()
+            && self.config.admission.renames.is_empty();
+        if is_shared {
+            self.data.effects.begin_sharing(huge);
+        }
+        self.apply(handler, session, DbSlot::new(session.db, call.slot), &call.request, cx);
+        if is_shared {
+            self.data.effects.end_sharing(call.request.args);
+        }
     }
 
     /// HIMPORT. Its SET is a data command, but needs the session's fieldsets.

@@ -1,4 +1,4 @@
-//! Commands on many elements: refuses those that cannot fit in memory, and runs the reads in the
+//! Commands on many elements: refuses those that cannot fit in memory, and runs the others in the
 //! background. See docs/internals/long-requests.md.
 
 use super::{Call, RequestContext};
@@ -6,12 +6,12 @@ use crate::long_reads::LongRead;
 use crate::memory::Memory;
 use crate::node::Node;
 use machine::{Action, AnyMessage, Now, Out, Splice};
-use session::{Awaited, Session};
+use session::{Awaited, Session, Tracking};
 use store::command::{Estimator, Handler, Method};
 use store::frozen_read::{FrozenRead, SplicedReply};
 use store::key_listing::KeyListing;
 use store::keyspace::DbSlot;
-use wire::command::Command;
+use wire::command::{Command, key_positions};
 use wire::reply::Reply;
 
 /// The speed from which a command's time is predicted.
@@ -19,6 +19,10 @@ const ELEMENTS_PER_MILLISECOND: usize = 10_000;
 /// A read of this many elements or bytes is long.
 const LONG_ELEMENTS: usize = 20_000;
 const LONG_BYTES: u64 = 4 << 20;
+/// A long write also waits for the replicas, and delays the writers of its keys. Its arguments are
+/// copied, so they must be short.
+const LONG_WRITE_ELEMENTS: usize = 50_000;
+const MAX_LONG_WRITE_ARGUMENT_BYTES: usize = 64 << 10;
 /// The keys that KEYS visits in one unit of background work, and its share of the time under load.
 const KEYS_PER_UNIT: usize = 512;
 const LISTING_PERCENT: u8 = 50;
@@ -27,7 +31,7 @@ const LISTING_TOO_LARGE: &[u8] =
     b"-OOM The reply to KEYS would exhaust the server's memory. Use SCAN\r\n";
 
 impl Node {
-    /// Starts or refuses a long read. Returns false if the handler has to run at once.
+    /// Starts or refuses a long request. Returns false if the handler has to run at once.
     #[inline(never)]
     pub(super) fn divert_long_read(
         &mut self,
@@ -37,6 +41,9 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) -> bool {
         let db_slot = DbSlot::new(session.db, call.slot);
+        if self.long_writes.is_resuming() {
+            return self.install_long_write(spec, db_slot, session, call, cx);
+        }
         let data = self.data.at(db_slot, cx.now, cx.stamp, &self.config.memory.thresholds);
         let Some(cost) = estimate(&data, &call.request) else { return false };
         let (bytes, millis) = (cost.bytes(), cost.elements / ELEMENTS_PER_MILLISECOND);
@@ -65,7 +72,17 @@ impl Node {
         if cost.method == Method::Inline || !self.may_defer_reply(session) {
             return false;
         }
-        let request = self.keep(spec, session, call, Awaited::LongRead);
+        if cost.method == Method::FrozenWrite {
+            let argument_bytes: usize = call.request.args.iter().map(|arg| arg.len()).sum();
+            let is_long = cost.elements >= LONG_WRITE_ELEMENTS
+                && argument_bytes <= MAX_LONG_WRITE_ARGUMENT_BYTES
+                && self.role.is_primary();
+            if is_long {
+                self.begin_long_write((spec, handler), session, call, cx);
+            }
+            return is_long;
+        }
+        let request = self.keep_before_end(spec, session, call, Awaited::LongRead, cx.out);
         if cost.method == Method::KeyListing && self.long_reads.is_listing() {
             self.long_reads.queue_listing(request);
             return true;
@@ -91,6 +108,26 @@ impl Node {
         true
     }
 
+    /// The second run of a long write. Returns false if its result is no longer valid.
+    #[cold]
+    fn install_long_write(
+        &mut self,
+        spec: &Command,
+        db_slot: DbSlot,
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) -> bool {
+        let ticks = self.long_writes.current().map_or(0, |write| write.ticks);
+        self.charge(session, ticks, cx.now);
+        // The statistics and the slow log include the computation.
+        cx.ticks = cx.ticks.saturating_sub(ticks);
+        let reply = Reply::new(cx.buffer, session.protocol);
+        let thresholds = &self.config.memory.thresholds;
+        let mut context = self.data.context(db_slot, cx.now, cx.stamp, thresholds, reply);
+        self.long_writes.install(spec, call.request.args, &mut context)
+    }
+
     /// Continues the running KEYS command, and starts the next one after it.
     #[inline]
     pub(crate) fn advance_key_listing(&mut self, units: u32, now: Now, out: &mut Out) {
@@ -114,7 +151,9 @@ impl Node {
         let began = out.ticks();
         let is_complete = self.data.keyspace.advance_listing(keys);
         self.long_reads.count_listing(out.ticks() - began);
-        let is_wanted = self.long_reads.is_listing_awaited() && self.free_memory(out) != Some(0);
+        let fits =
+            self.data.keyspace.listing_bytes() < LONG_BYTES || self.free_memory(out) != Some(0);
+        let is_wanted = self.long_reads.is_listing_awaited() && fits;
         if !is_complete && is_wanted {
             return out.more_work(LISTING_PERCENT);
         }
@@ -134,17 +173,15 @@ impl Node {
     fn free_memory(&self, out: &Out) -> Option<u64> {
         let reserved = self.long_reads.running_bytes() + self.long_reads.queued_bytes();
         let used = Memory::used(&self.data.keyspace, out) + reserved;
-        Some(self.config.memory_ceiling()?.saturating_sub(used))
+        Some(self.memory_ceiling()?.saturating_sub(used))
     }
 
     /// Whether other commands may run before the reply is complete.
     fn may_defer_reply(&self, session: &Session) -> bool {
-        // An invalidation must not overtake the reply that it is about.
-        let is_tracking = session.push.tracked.is_some();
         // The read may then get an error instead of its reply.
         let is_stuck = self.member.held().is_some_and(|held| held.is_stuck())
             || self.files.aof().write_error().is_some();
-        session.transaction.running.is_none() && !is_tracking && !is_stuck
+        session.transaction.running.is_none() && !self.blocking.is_serving() && !is_stuck
     }
 
     /// Takes the result of the read on the other thread.
@@ -179,5 +216,8 @@ impl Node {
             node.mute(session, start, cx);
         });
         self.finish_requests(session, buffer, start, out);
+        let keys =
+            Vec::from_iter(key_positions(spec, &args).into_iter().map(|key| args[key.index]));
+        Tracking::repeat_overtaking(conn, &keys, &mut self.sessions, out);
     }
 }

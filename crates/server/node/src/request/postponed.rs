@@ -4,10 +4,11 @@ use super::admit::{CommandRejection, LOADING};
 use super::execute::counted_command;
 use super::{Call, RequestContext};
 use crate::delayed_request::DelayedRequest;
+use crate::memory::QueueEffect;
 use crate::node::Node;
 use crate::shutdown::ShutdownOptions;
 use crate::slot_jobs::Verdict;
-use machine::{Now, Out, Span};
+use machine::{Action, Now, Out, Span};
 use session::{Awaited, Requests, Session, gate};
 use wire::command::{Command, CommandId, flag};
 
@@ -60,17 +61,25 @@ impl Node {
         }
     }
 
-    /// Postpones a request if its keys or its client are about to move to another server. Returns
-    /// whether it did.
+    /// Postpones a request if its keys are being migrated or used by a long write, or its client is
+    /// about to move to another server. Returns whether it did.
     pub(super) fn hold_for_move(
         &mut self,
         spec: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
+        out: &mut Out,
     ) -> bool {
         if self.migrations.delays(spec, call.request.args, session) {
-            let held = self.keep(spec, session, call, Awaited::Keys);
+            let held = self.keep_before_end(spec, session, call, Awaited::Keys, out);
             self.migrations.hold(held);
+            return true;
+        }
+        // A blocked client that is being served keeps its place in the queue.
+        if self.long_writes.delays(spec, call.request.args, session) && !self.blocking.is_serving()
+        {
+            let held = self.keep_before_end(spec, session, call, Awaited::LongWrite, out);
+            self.long_writes.hold(held);
             return true;
         }
         // The handover or a stopping proxy may disconnect this worker, which might lose the job.
@@ -91,6 +100,7 @@ impl Node {
         spec: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
+        out: &mut Out,
     ) -> bool {
         if !self.pause.is_on() || self.replica_links.is_attached(session.conn) {
             return false;
@@ -115,7 +125,11 @@ impl Node {
         if !self.pause.delays(writes || self.pause.delays_reads() && demands & gate::DATA != 0) {
             return false;
         }
-        let held = self.keep(spec, session, call, Awaited::Pause);
+        let held = if self.pause.is_only_for_script() {
+            self.keep_before_end(spec, session, call, Awaited::Pause, out)
+        } else {
+            self.keep(spec, session, call, Awaited::Pause)
+        };
         self.pause.postpone(held);
         true
     }
@@ -170,6 +184,23 @@ impl Node {
         DelayedRequest { conn: session.conn, requests, waited: self.blocking.waited() }
     }
 
+    /// Keeps a request that Redis would not have delayed. The end of the client's input waits too,
+    /// so that a client that sends and leaves loses no request. But a consumer that has left must
+    /// not take an element, and a blocked one must be seen to leave.
+    pub(crate) fn keep_before_end(
+        &self,
+        spec: &'static Command,
+        session: &mut Session,
+        call: &Call<'_>,
+        awaited: Awaited,
+        out: &mut Out,
+    ) -> DelayedRequest {
+        if QueueEffect::of(spec) != QueueEffect::Consumes && !spec.flags.has(flag::BLOCKING) {
+            out.act(Action::PauseReads { conn: session.conn });
+        }
+        self.keep(spec, session, call, awaited)
+    }
+
     /// Runs the postponed requests whose load or pause has ended.
     pub(crate) fn run_postponed(&mut self, now: Now, out: &mut Out) {
         if !self.pause.load_waiters().requests.is_empty() && !self.is_in_short_load(now) {
@@ -220,7 +251,7 @@ impl Node {
         self.execute_stored(Some(spec), &mut session, &args, bodies, &mut cx);
         self.charge(&mut session, cx.ticks.saturating_sub(ticks), now);
         if !session.waiting.is_on() {
-            out.act(machine::Action::ResumeReads { conn: *conn });
+            out.act(Action::ResumeReads { conn: *conn });
         }
         self.blocking.set_retry_deadline(None);
         self.current_client = acting;

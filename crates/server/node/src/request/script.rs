@@ -355,6 +355,7 @@ impl Node {
         // Another script may be waiting, and must not delay this work for ever.
         self.start_sync(now, out);
         self.advance_key_listing(1, now, out);
+        self.advance_long_write(now, out);
         if now.mono.since(began.mono) >= CRON_PERIOD && !self.switches.no_cron {
             self.cron(now, out);
         }

@@ -66,7 +66,7 @@ impl Node {
             self.scripting.guard_mut().stop(StopCause::Time(limit));
         }
         self.scripting.guard_mut().check_user_limit(now.since(run.began.mono));
-        if let Some(ceiling) = self.config.memory_ceiling() {
+        if let Some(ceiling) = self.memory_ceiling() {
             // A commit copies the effects to the backlog and to the AOF buffer.
             let copies = 2 * self.stream.transaction_len() as u64;
             let needed = Memory::used(&self.data.keyspace, out) + copies;
@@ -157,7 +157,7 @@ impl Node {
             _ => guard.held().conflicts(spec, args, keyspace),
         };
         // Eviction could choose one of the script's keys, so it waits too.
-        let needs_eviction = demands & gate::MEMORY != 0 && self.lacks_room(0, out);
+        let needs_eviction = demands & gate::MEMORY != 0 && !self.may_defer_eviction(out);
         !conflicts && !needs_eviction
     }
 }

@@ -1,12 +1,11 @@
 //! Attributes the requests to their users, and enforces `user-limits`.
 
 use super::{Call, RequestContext};
-use crate::memory::QueueEffect;
 use crate::node::Node;
 use config::UserLimit;
-use machine::{Action, Now, Out, Span};
+use machine::{Now, Out, Span};
 use session::{Awaited, Session, gate};
-use wire::command::{Command, CommandId, flag};
+use wire::command::{Command, CommandId};
 use wire::sentinel::HELLO_CHANNEL;
 
 /// The most waiting requests that run in one event-loop iteration.
@@ -74,17 +73,13 @@ impl Node {
         // A blocking command was counted when it arrived.
         let is_paced = self.specs[spec.id as usize].demands & gate::LIMITED != 0
             && self.blocking.waited().is_none()
+            && !self.long_writes.is_resuming()
             && !is_sentinel_hello(spec, call);
         let Some(limit) = self.user_limit(session).filter(|_| is_paced) else { return false };
         if self.user_pacing.admit(session.user().name(), limit, cx.now.mono) {
             return false;
         }
-        // The end of the input waits, so that a client that sends and leaves loses no request. A
-        // consumer that has left must not take an element, and a blocked one must be seen to leave.
-        if QueueEffect::of(spec) != QueueEffect::Consumes && !spec.flags.has(flag::BLOCKING) {
-            cx.out.act(Action::PauseReads { conn: session.conn });
-        }
-        let request = self.keep(spec, session, call, Awaited::UserLimit);
+        let request = self.keep_before_end(spec, session, call, Awaited::UserLimit, cx.out);
         self.user_pacing.hold(session.user().name(), request);
         true
     }

@@ -11,8 +11,8 @@ use machine::{Action, ConnId, Instant, Level, Out, Span};
 use session::{Awaited, Sessions};
 use store::keyspace::Keyspace;
 
-/// Writers are not throttled below this many bytes, or below 1/8 of the memory if that is less.
-const MIN_LIMIT: u64 = 64 << 20;
+/// The limit in bytes if the host's memory is unknown.
+const DEFAULT_LIMIT: u64 = 64 << 20;
 /// A snapshot may retain 1/20 of the host's memory.
 const MEMORY_DIVISOR: u64 = 20;
 /// Throttled clients resume when the retained memory has shrunk by this many bytes.
@@ -123,8 +123,7 @@ impl Snapshot {
         // What was flushed or deleted does not grow, so slowing writers would not help with it.
         let held = keyspace.snapshot().held() + waiting;
         let total = circumstances.total;
-        let floor = if total == 0 { MIN_LIMIT } else { MIN_LIMIT.min(total / 8) };
-        let limit = floor.max(total / MEMORY_DIVISOR) as usize;
+        let limit = if total == 0 { DEFAULT_LIMIT } else { total / MEMORY_DIVISOR } as usize;
         if held <= limit {
             if std::mem::take(&mut pressure.high) {
                 pressure.resume_writers(sessions, out);
@@ -138,7 +137,8 @@ impl Snapshot {
             pressure.resume_writers(sessions, out);
             return false;
         }
-        // The replication stream is never throttled: unread writes could be lost with the primary.
+        // An asynchronous replica does not stop reading: unread writes could be lost with the
+        // primary.
         let hopeless = circumstances.replica && held > 2 * limit;
         (hopeless || now.since(pressure.since) > circumstances.timeout)
             && self.abort_slow_sink(now, out)

@@ -128,3 +128,35 @@ fn aof_current_size_counts_only_what_is_in_the_files() {
     assert!(has_buffered);
     assert_eq!(d.count(0, "aof_current_size"), stored(&d));
 }
+
+#[test]
+fn a_primary_that_is_short_of_memory_keeps_little_for_a_stalled_replica() {
+    for (resident, disconnections) in [(900 << 20, 0), (990 << 20, 1)] {
+        let mut d = Deployment::chain(9, 2);
+        d.world.set_memory(d.machines[0], 1000 << 20);
+        d.world.set_resident_memory(d.machines[0], resident);
+        d.world.run_for(Span::secs(2));
+        d.world.pause(d.machines[1]);
+        let writer = d.client(0);
+        write_all(&writer, b'a');
+        assert!(d.world.run_until(Span::secs(30), |_| written(&writer) == KEYS));
+        assert_eq!(d.count(0, "client_output_buffer_limit_disconnections"), disconnections);
+    }
+}
+
+#[test]
+fn a_snapshot_of_an_in_sync_replica_slows_the_writers_instead_of_failing() {
+    let mut d = Deployment::replica_set();
+    let writer = d.client(0);
+    write_all(&writer, b'a');
+    assert!(d.world.run_until(Span::secs(60), |_| written(&writer) == KEYS));
+    d.wait(1, "aof_rewrite_in_progress", "0");
+    d.world.set_memory(d.machines[1], 100 << 20);
+    d.ask_all(1, &["CONFIG SET rdb-key-save-delay 300", "BGSAVE"]);
+    write_all(&writer, b'b');
+    assert!(d.world.run_until(Span::secs(60), |_| written(&writer) == KEYS));
+    d.wait(1, "rdb_bgsave_in_progress", "0");
+    assert_eq!(d.info(1, "rdb_last_bgsave_status"), "ok");
+    assert!((5 << 20..10 << 20).contains(&d.count(1, "rdb_last_cow_size")));
+    assert_eq!(d.info(0, "lossless_copies"), "3");
+}

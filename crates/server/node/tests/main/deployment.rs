@@ -120,6 +120,18 @@ impl Deployment {
         d
     }
 
+    /// A deployment of three copies, whose primary is server 0.
+    pub(crate) fn replica_set() -> Self {
+        let mut d = Deployment::with(1, 3, |config| {
+            let peers = [0, 1, 2].map(|server| format!("{}:6379", ip(server))).join(" ");
+            config.apply("deployment-name", &["shop"]).expect("a valid name");
+            config.apply("deployment-peers", &[&peers]).expect("valid peers");
+            config.apply("deployment-replicas", &["2"]).expect("a valid number");
+        });
+        d.world.run_for(Span::secs(20));
+        d
+    }
+
     /// Starts two servers with these settings, and attaches server 1 as the replica of server 0.
     pub(crate) fn pair(seed: u64, adjust: fn(&mut Config)) -> Self {
         let mut d = Self::with(seed, 2, adjust);

@@ -82,3 +82,26 @@ fn other_writes_leave_half_of_the_reserve_to_the_consumers() {
     assert_eq!(d.ask(0, "SETRANGE large 5000000 x"), ":5000001");
     assert_eq!(d.ask(0, "LMOVE jobs active RIGHT LEFT"), OOM);
 }
+
+#[test]
+fn info_names_the_keys_that_grow_to_a_user_that_may_read_them() {
+    let mut d = Deployment::new(1, 1);
+    let add = |d: &mut Deployment, from: usize, command: &str| {
+        let call = format!("redis.call({command}, string.rep('v', 1000))");
+        script(d, &format!("for i = {from}, {from} + 1499 do {call} end"));
+    };
+    add(&mut d, 0, "'rpush', 'jobs'");
+    add(&mut d, 0, "'set', 'steady:' .. i");
+    d.ask_all(0, &["CONFIG SET maxmemory 10mb", "ACL SETUSER app on nopass ~jobs +@all"]);
+    d.world.run_for(Span::secs(5));
+    add(&mut d, 0, "'rpush', 'jobs'");
+    add(&mut d, 0, "'rpush', 'jobs'");
+    add(&mut d, 0, "'set', 'a,b:' .. i");
+    d.world.run_for(Span::secs(10));
+    let info = d.ask(0, "INFO keyprefixes");
+    let patterns = info.lines().filter_map(|line| line.split_once("pattern=")?.1.split(',').next());
+    assert_eq!(Vec::from_iter(patterns), ["jobs", "a%2Cb:*"], "{info}");
+    assert!(info.contains("keys_growth_seconds:10"), "{info}");
+    assert!(!d.ask(0, "INFO everything").contains("jobs"));
+    assert!(!d.ask_all(0, &["AUTH app any", "INFO keyprefixes"]).contains("pattern"));
+}

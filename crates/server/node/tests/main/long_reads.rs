@@ -2,6 +2,7 @@
 
 use crate::deployment::{Deployment, line, replies, say};
 use machine::Span;
+use wire::value::Value;
 
 /// Enough elements for a long read.
 const LEN: usize = 25_000;
@@ -39,7 +40,11 @@ fn each_long_read_has_the_reply_that_it_has_in_a_transaction() {
         ZREVRANGEBYSCORE z 0 0 LIMIT 1 24000; ZREVRANGEBYLEX z + -; XRANGE x - +; \
         XREVRANGE x + 9 COUNT 24000; SUNION s none t; SINTER s t; SDIFF s t; SINTERCARD 2 s t; \
         ZUNION 2 z t; ZINTER 2 z s; ZDIFF 2 z t; ZINTERCARD 2 z s; SORT l ALPHA DESC; SORT_RO l; \
-        LCS a b IDX; SRANDMEMBER s 30000; SUNION s h";
+        LCS a b IDX; SRANDMEMBER s 30000; SUNION s h; XREAD BLOCK 0 STREAMS x none 7 $; \
+        HSCAN h 0 COUNT 99999; SSCAN s 0 MATCH *7 COUNT 99999; ZSCAN z 0 COUNT 99999; \
+        XINFO STREAM x FULL COUNT 0; XPENDING x none - + 99999; SORT s BY nosort GET #; \
+        GEOSEARCH z FROMLONLAT -180 -85 BYRADIUS 99 km; BITCOUNT bits; BITPOS bits 1";
+    d.ask(0, "SETBIT bits 170000000 1");
     for (count, command) in (1..).zip(commands.split("; ")) {
         let expected = transaction_reply(&mut d, command);
         assert!(d.ask(0, command) == expected, "{command}");
@@ -53,7 +58,8 @@ fn short_reads_of_large_keys_and_reads_of_other_keys_run_at_once() {
     d.ask(0, "SADD small element:1");
     let commands = "LRANGE l 0 99; LRANGE l x -1; ZRANGE z -10 -1; ZRANGEBYSCORE z 0 0 LIMIT 5 5; \
         ZRANGEBYSCORE z 1 2; XRANGE x - + COUNT 10; XRANGE x 5 90; SINTER s small; SDIFF small s; \
-        SRANDMEMBER s; HRANDFIELD h 5; SORT l BY w_* LIMIT 0 1; SORT l ALPHA STORE sorted";
+        SRANDMEMBER s; HRANDFIELD h 5; SORT l BY w_* LIMIT 0 1; SORT l ALPHA STORE sorted; \
+        XREAD COUNT 10 STREAMS x 0; XREAD STREAMS x 24990; HSCAN h 0 COUNT 100; LPOS l none";
     commands.split("; ").for_each(|command| drop(d.ask(0, command)));
     assert_eq!(d.count(0, "long_reads"), 0);
     assert_eq!(d.ask(0, "LLEN sorted"), format!(":{LEN}"));
@@ -112,10 +118,26 @@ fn the_next_client_does_not_get_the_reply_of_one_that_has_left() {
 }
 
 #[test]
-fn a_client_that_caches_gets_its_reply_before_any_invalidation() {
-    let mut d = filled();
-    d.ask_all(0, &["HELLO 3", "CLIENT TRACKING ON", "SMEMBERS s"]);
-    assert_eq!(d.count(0, "long_reads"), 0);
+fn an_invalidation_that_overtakes_a_reply_is_repeated_after_it() {
+    for (write, are_pushes) in
+        [("SREM s element:1", &[true, false, true][..]), ("SET a 1", &[false])]
+    {
+        let mut d = filled();
+        let [reader, writer] = ["HELLO 3", "PING"].map(|command| d.sent(0, command));
+        say(&reader, "CLIENT TRACKING ON");
+        d.world.run_for(Span::millis(10));
+        replies(&reader);
+        d.world.pause(d.machines[0]);
+        for (client, command) in [(&reader, "SINTERCARD 2 s s"), (&writer, write)] {
+            say(client, command);
+            d.world.run_for(Span::millis(10));
+        }
+        d.world.resume(d.machines[0]);
+        d.world.run_for(Span::secs(1));
+        let received = &reader.borrow().replies;
+        let pushes = received.iter().map(|reply| matches!(reply, Value::Push(_)));
+        assert_eq!(Vec::from_iter(pushes), are_pushes);
+    }
 }
 
 #[test]

@@ -19,6 +19,7 @@ mod full_queues;
 mod full_sync;
 mod functions;
 mod long_reads;
+mod long_writes;
 mod lossless;
 mod migrate;
 mod older_releases;

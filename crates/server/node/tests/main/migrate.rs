@@ -88,15 +88,19 @@ fn only_writes_to_a_migrating_key_are_blocked() {
         assert_eq!(d.ask(0, words), reply);
     }
     assert_eq!(d.info(0, "blocked_clients"), "7");
-    // The command of a client that disconnects is discarded.
-    waiting[2].borrow_mut().disconnect = true;
+    // As in Redis, the command of a client that leaves runs. That of a killed client does not.
+    waiting[0].borrow_mut().disconnect = true;
+    let clients = d.ask(0, "CLIENT LIST");
+    let flusher = clients.lines().find(|client| client.contains("cmd=flushall")).unwrap();
+    let id = flusher.split([' ', '=']).nth(1).unwrap();
+    assert_eq!(d.ask(0, &format!("CLIENT KILL ID {id}")), ":1");
     d.world.run_for(Span::millis(100));
     d.world.resume(d.machines[1]);
     d.world.run_for(Span::millis(500));
     assert_eq!(replies(&mover), ["OK"]);
     // They ran in the order in which they came, as if they had come just now.
     assert_eq!(d.ask(1, "GET a"), "1");
-    assert_eq!(replies(&waiting[1]).len(), 1);
+    assert_eq!(replies(&waiting[1]), [":2"]);
     assert_eq!(replies(&waiting[3]), ["-ERR no such key"]);
     assert_eq!(replies(&again), ["NOKEY"]);
     assert_eq!(replies(&transaction).len(), 1);

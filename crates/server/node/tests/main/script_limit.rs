@@ -282,6 +282,22 @@ fn a_full_sync_begins_between_two_scripts_and_has_no_write_of_either() {
 }
 
 #[test]
+fn a_cache_that_is_just_full_takes_writes_during_a_script() {
+    let mut d = pair();
+    d.ask_all(0, &["SETRANGE large 1000000 x", "CONFIG SET maxmemory-policy allkeys-lru"]);
+    let limit = d.count(0, "used_memory_dataset") + 10_000;
+    d.ask(0, &format!("CONFIG SET maxmemory {limit}"));
+    send(&mut d, &[endless("")]);
+    let writer = send(&mut d, &[line("SETRANGE a 30000 x"), line("SETRANGE b 90000 x")]);
+    assert_eq!(replies(&writer), [":30001", ":90001"]);
+    let writer = send(&mut d, &[line("SET c 1")]);
+    assert!(replies(&writer).is_empty(), "the margin is used up");
+    pass(&mut d, 1200);
+    assert_eq!(replies(&writer), ["OK"]);
+    assert!(d.count(0, "evicted_keys") > 0);
+}
+
+#[test]
 fn a_full_cache_evicts_no_key_of_a_script() {
     let mut d = pair();
     d.ask(0, "CONFIG SET maxmemory 100000 maxmemory-policy allkeys-random");

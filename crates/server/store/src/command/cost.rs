@@ -1,24 +1,32 @@
 //! Predicts the cost of the commands whose work grows with the size of their keys.
 
-use super::args::clip;
+use super::args::{clip, is};
 use super::sampling::REPEATED_MAX;
-use super::{Data, Request, SHARE_FROM, sort, stream, zset};
+use super::{Data, Request, SHARE_FROM, geo, sort, stream, zset};
 use crate::hash::HashRef;
 use crate::list::ListRef;
 use crate::set::SetRef;
+use crate::stream::Id as EntryId;
 use crate::value::{Large, View};
 use crate::zset::ZsetRef;
 use wire::command::{self, CommandId};
-use wire::number::parse_i64;
+use wire::number::{parse_i64, parse_usize};
 
 /// Any part of a collection below this size is quick to read.
 const SMALL_BYTES: usize = 128 << 10;
 /// What an element takes in a reply in addition to its size in memory.
 const FRAMING_BYTES: usize = 8;
 /// What SORT needs for each element, in addition to its bytes.
-const SORT_ELEMENT_BYTES: usize = 96;
+const SORT_ELEMENT_BYTES: usize = 24;
 /// LCS computes this many cells of its table in the time that other commands take for an element.
 const CELLS_PER_ELEMENT: usize = 16;
+/// BITOP combines this many bytes in that time.
+const BITMAP_BYTES_PER_ELEMENT: usize = 128;
+/// BITCOUNT reads this many bytes in that time, and LPOS compares this many elements.
+const SCANNED_BYTES_PER_ELEMENT: usize = 1024;
+const SEARCHED_PER_ELEMENT: usize = 16;
+/// A request with at most this count is short, whatever its keys hold.
+pub(super) const SMALL_COUNT: usize = 1000;
 
 /// What a command is expected to cost.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,6 +36,8 @@ pub struct Cost {
     /// The size of its reply. A result of unknown size, such as an intersection, counts as empty,
     /// because a command may be refused for this number.
     pub reply_bytes: usize,
+    /// The most that such a result can take in the reply.
+    pub uncertain_bytes: usize,
     /// The memory that it needs to compute the reply.
     pub work_bytes: usize,
     /// How it can run if it is long.
@@ -40,6 +50,9 @@ pub enum Method {
     /// As a [`FrozenRead`](crate::frozen_read::FrozenRead): it reads only the keys among its
     /// arguments, and changes nothing.
     FrozenRead,
+    /// As a [`FrozenWrite`](crate::frozen_write::FrozenWrite): it uses only the keys among its
+    /// arguments, and its result depends on nothing else.
+    FrozenWrite,
     /// As a [`KeyListing`](crate::key_listing::KeyListing).
     KeyListing,
     /// Like any other command, so that the other clients wait.
@@ -52,13 +65,34 @@ impl Cost {
         (self.reply_bytes + self.work_bytes) as u64
     }
 
+    /// The size of a buffer that holds the reply without having to grow.
+    pub fn buffer_bytes(self) -> usize {
+        self.reply_bytes + self.uncertain_bytes
+    }
+
     fn of_unknown_result(elements: usize) -> Self {
-        Cost { elements, reply_bytes: 0, work_bytes: 0, method: Method::FrozenRead }
+        Cost {
+            elements,
+            reply_bytes: 0,
+            uncertain_bytes: 0,
+            work_bytes: 0,
+            method: Method::FrozenRead,
+        }
+    }
+
+    /// The cost of replying with only some of the elements.
+    fn filtered(self) -> Self {
+        Cost { uncertain_bytes: self.reply_bytes, ..Cost::of_unknown_result(self.elements) }
+    }
+
+    /// The cost of replying with the size of the result.
+    fn counted(self) -> Self {
+        Cost::of_unknown_result(self.elements)
     }
 
     /// The cost of storing the result in a key instead of replying with it.
     fn stored(self) -> Self {
-        Cost { reply_bytes: 0, method: Method::Inline, ..self }
+        Cost { reply_bytes: 0, uncertain_bytes: 0, method: Method::FrozenWrite, ..self }
     }
 }
 
@@ -78,14 +112,26 @@ pub fn estimator(id: CommandId) -> Option<Estimator> {
         Id::Xrevrange => |data, request| stream_range(data, request, true),
         Id::Srandmember | Id::Hrandfield | Id::Zrandmember => sample,
         Id::Sunion | Id::Zunion => union,
-        Id::Sunioncard => {
-            |data, request| union(data, request).map(|cost| Cost::of_unknown_result(cost.elements))
+        Id::Sunioncard => |data, request| Some(union(data, request)?.counted()),
+        Id::Sinter | Id::Zinter => intersection,
+        Id::Sintercard | Id::Zintercard => {
+            |data, request| Some(intersection(data, request)?.counted())
         }
-        Id::Sinter | Id::Sintercard | Id::Zinter | Id::Zintercard => intersection,
-        Id::Sdiff | Id::Sdiffcard | Id::Zdiff => difference,
+        Id::Sdiff | Id::Zdiff => difference,
+        Id::Sdiffcard => |data, request| Some(difference(data, request)?.counted()),
         Id::Sort | Id::SortRo => sorted,
         Id::Lcs => subsequence,
         Id::Keys => listing,
+        Id::Xread => stream_read,
+        Id::Georadius | Id::GeoradiusRo | Id::Georadiusbymember => geo_search,
+        Id::GeoradiusbymemberRo | Id::Geosearch | Id::Geosearchstore => geo_search,
+        Id::Zrangestore => stored_range,
+        Id::Zremrangebyrank | Id::Zremrangebyscore | Id::Zremrangebylex => removed_range,
+        Id::Bitop => bitwise,
+        Id::Bitcount | Id::Bitpos | Id::Digest => whole_string,
+        Id::Lpos => list_search,
+        Id::Hscan | Id::Sscan | Id::Zscan | Id::Xpending | Id::XinfoStream => counted_part,
+        Id::Lpop | Id::Rpop | Id::Zpopmin | Id::Zpopmax | Id::Lmpop | Id::Zmpop => popped,
         Id::Sinterstore | Id::Zinterstore => {
             |data, request| Some(intersection(data, request)?.stored())
         }
@@ -95,6 +141,12 @@ pub fn estimator(id: CommandId) -> Option<Estimator> {
         Id::Sunionstore | Id::Zunionstore => |data, request| Some(union(data, request)?.stored()),
         _ => return None,
     })
+}
+
+/// The fewest words of a request that needs its estimator. A plain pop is spared the call.
+pub fn estimated_from(id: CommandId) -> u8 {
+    use CommandId::{Lpop, Rpop, Zpopmax, Zpopmin};
+    if matches!(id, Lpop | Rpop | Zpopmin | Zpopmax) { 3 } else { 0 }
 }
 
 /// The size of a value.
@@ -146,10 +198,19 @@ fn first_key<'d>(data: &'d Data<'_>, request: &Request<'_>) -> Option<View<'d>> 
 
 /// The first key, unless it is small.
 fn large_key<'d>(data: &'d Data<'_>, request: &Request<'_>) -> Option<View<'d>> {
-    first_key(data, request).filter(|view| match view {
+    first_key(data, request).filter(is_large)
+}
+
+fn is_large(view: &View<'_>) -> bool {
+    match view {
         View::Large(large) => large.footprint() >= SMALL_BYTES,
         _ => view.string_len() >= SMALL_BYTES,
-    })
+    }
+}
+
+/// The key of this argument, unless it is small.
+fn large_key_at<'d>(data: &'d Data<'_>, request: &Request<'_>, index: usize) -> Option<View<'d>> {
+    Some(data.get(request.arg(index))?.view()).filter(is_large)
 }
 
 /// The size of each key that a request reads. A missing key is empty.
@@ -157,7 +218,7 @@ fn sizes(data: &Data<'_>, request: &Request<'_>) -> impl Iterator<Item = Size> {
     let spec = command::lookup(request.arg(0));
     let keys = spec.into_iter().flat_map(|spec| command::key_positions(spec, request.args));
     let has_destination = spec.is_some_and(|spec| spec.flags.has(command::flag::WRITE));
-    let keys = keys.filter(move |key| !(has_destination && key.index == 1));
+    let keys = keys.skip(usize::from(has_destination));
     keys.map(|key| data.get(request.arg(key.index)).map_or_default(|entry| Size::of(entry.view())))
 }
 
@@ -183,6 +244,94 @@ fn stream_range(data: &Data<'_>, request: &Request<'_>, is_reversed: bool) -> Op
     Some(Size::of(view).of_part(stream::range_len(request, is_reversed, &stream.log)?))
 }
 
+fn stream_read(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let cost_of = |(index, after, count): (usize, EntryId, usize)| {
+        let view @ View::Large(Large::Stream(stream)) = large_key_at(data, request, index)? else {
+            return None;
+        };
+        let len = stream.log.len().saturating_sub(stream.log.rank(after));
+        // The rank is not exact, and a request without entries may have to block.
+        stream.log.has_after(after).then(|| Size::of(view).of_part(len.min(count)))
+    };
+    let costs = stream::long_reads(request, data.now)?.filter_map(cost_of);
+    costs.reduce(|sum, cost| Cost {
+        elements: sum.elements + cost.elements,
+        reply_bytes: sum.reply_bytes + cost.reply_bytes,
+        ..sum
+    })
+}
+
+fn geo_search(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let id = command::lookup(request.arg(0))?.id;
+    let source = large_key_at(data, request, if id == CommandId::Geosearchstore { 2 } else { 1 })?;
+    let (candidates, stores) = geo::candidates(id, request, ZsetRef::of(source)?)?;
+    let cost = Cost::of_unknown_result(candidates);
+    Some(if stores { cost.stored() } else { cost })
+}
+
+fn stored_range(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let source = large_key_at(data, request, 2)?;
+    let len = zset::range_len(CommandId::Zrangestore, request, ZsetRef::of(source)?)?;
+    let cost = Size::of(source).of_part(len);
+    Some(Cost { work_bytes: cost.reply_bytes, ..cost }.stored())
+}
+
+fn removed_range(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let sorted = ZsetRef::of(large_key(data, request)?)?;
+    let len = zset::removed_len(command::lookup(request.arg(0))?.id, request, sorted)?;
+    Some(Cost::of_unknown_result(len).stored())
+}
+
+fn bitwise(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let bytes: usize = sizes(data, request).map(|size| size.bytes).sum();
+    Some(Cost::of_unknown_result(bytes / BITMAP_BYTES_PER_ELEMENT).stored())
+}
+
+/// BITCOUNT and BITPOS without a range, and DIGEST.
+fn whole_string(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let size = Size::of(large_key(data, request).filter(|_| request.args.len() <= 3)?);
+    Some(Cost::of_unknown_result(size.bytes / SCANNED_BYTES_PER_ELEMENT))
+}
+
+/// LPOS may end at the first element, so only a very long list is worth the other thread.
+fn list_search(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let len = Size::of(large_key(data, request)?).len;
+    let most = option(request, 3, "maxlen").filter(|most| *most > 0).unwrap_or(len);
+    Some(Cost::of_unknown_result(len.min(most) / SEARCHED_PER_ELEMENT))
+}
+
+/// The number that follows an option, from this argument on.
+fn option(request: &Request<'_>, from: usize, name: &str) -> Option<usize> {
+    let pair = request.args.get(from..)?.array_windows().rfind(|[word, _]| is(word, name))?;
+    parse_usize(pair[1])
+}
+
+/// A read whose count selects a part of unknown size.
+fn counted_part(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let (key, count) = match command::lookup(request.arg(0))?.id {
+        CommandId::Xinfo => (
+            2,
+            option(request, 3, "count").map(|count| if count == 0 { usize::MAX } else { count })?,
+        ),
+        CommandId::Xpending => {
+            (1, parse_usize(request.arg(if is(request.arg(3), "idle") { 7 } else { 5 }))?)
+        }
+        _ => (1, option(request, 3, "count")?),
+    };
+    let size = Size::of(large_key_at(data, request, key)?);
+    Some(size.of_part(size.len.min(count)).filtered())
+}
+
+/// A pop with a count, from the first of its keys that exists.
+fn popped(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let spec = command::lookup(request.arg(0))?;
+    let count =
+        if spec.one_key { parse_usize(request.arg(2)) } else { option(request, 4, "count") }?;
+    let keys = (count > SMALL_COUNT).then(|| command::key_positions(spec, request.args))?;
+    let size = Size::of(keys.iter().find_map(|key| data.get(request.arg(key.index)))?.view());
+    Some(Cost { method: Method::FrozenWrite, ..size.of_part(size.len.min(count)) })
+}
+
 /// A negative count repeats elements, so even a small key can have a large reply.
 fn sample(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
     let count = parse_i64(request.args.get(2)?)?;
@@ -203,18 +352,23 @@ fn union(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
 }
 
 fn intersection(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
-    Some(Cost::of_unknown_result(sizes(data, request).map(|size| size.len).min()?))
+    let smallest = sizes(data, request).min_by_key(|size| size.len)?;
+    Some(smallest.of_part(smallest.len).filtered())
 }
 
 fn difference(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
-    Some(Cost::of_unknown_result(sizes(data, request).next()?.len))
+    let first = sizes(data, request).next()?;
+    Some(first.of_part(first.len).filtered())
 }
 
 fn sorted(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
     let size = Size::of(large_key(data, request)?);
     let work_bytes = size.bytes + size.len * SORT_ELEMENT_BYTES;
     let cost = Cost { work_bytes, ..size.of_part(size.len) };
-    Some(if sort::sorts_only_its_key(request) { cost } else { cost.stored() })
+    Some(match sort::method(request)? {
+        Method::FrozenRead => cost,
+        method => Cost { method, ..cost.stored() },
+    })
 }
 
 fn listing(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {

@@ -3,6 +3,8 @@
 mod options;
 mod search;
 
+pub(super) use search::candidates;
+
 use super::args::{is, text};
 use super::long_double::LongDouble;
 use super::{Context, Handler, Request, finish, zset};

@@ -14,6 +14,7 @@ use super::args::{clip, is, text};
 use super::{Context, Data, Handler, Request, finish, reply_string};
 use crate::events::Event;
 use crate::list::{ChunkLimit, Item, ListRef, NewElement, Side};
+use crate::pack::Element;
 use crate::table::EntryRef;
 use crate::value::{BigString, View};
 use editor::ListEditor;
@@ -109,16 +110,27 @@ fn reply_item(reply: &mut Reply<'_>, splices: &mut Vec<Splice>, item: Item<'_>) 
 }
 
 /// Replaces a key with a list, or deletes it if `texts` is empty. Returns whether the key existed.
-pub(super) fn store(data: &mut Data<'_>, key: &[u8], texts: &[Vec<u8>]) -> bool {
+pub(super) fn store(data: &mut Data<'_>, key: &[u8], elements: &[Element<'_>]) -> bool {
+    /// Integers are formatted in batches of this size, to bound the memory.
+    const BATCH: usize = 4096;
     let limit = ChunkLimit::of(data.thresholds);
     let hash = data.keyspace.hash(key);
-    if texts.is_empty() {
+    if elements.is_empty() {
         return data.clear(hash, key);
     }
     let mut edit = data.edit(hash, key);
     let existed = edit.remove();
-    let texts: Vec<&[u8]> = texts.iter().map(Vec::as_slice).collect();
-    ListEditor::new(&mut edit, limit).push(Side::Right, &texts, &[]);
+    let (mut bytes, mut ends) = (Vec::new(), Vec::new());
+    for batch in elements.chunks(BATCH) {
+        bytes.clear();
+        ends.splice(.., [0]);
+        for element in batch {
+            element.write_to(&mut bytes);
+            ends.push(bytes.len());
+        }
+        let texts = Vec::from_iter(ends.array_windows().map(|&[start, end]| &bytes[start..end]));
+        ListEditor::new(&mut edit, limit).push(Side::Right, &texts, &[]);
+    }
     existed
 }
 

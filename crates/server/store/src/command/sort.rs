@@ -1,13 +1,15 @@
 //! SORT and SORT_RO.
 
 use super::args::{is, text};
-use super::{Args, Context, Data, Handler, Request, finish, list, reply_string};
+use super::cost::SMALL_COUNT;
+use super::{Args, Context, Data, Handler, Method, Request, finish, list, reply_string};
 use crate::events::Event;
 use crate::hash::HashRef;
 use crate::list::{ListRef, Side};
+use crate::pack::Element;
 use crate::set::SetRef;
 use crate::table::EntryRef;
-use crate::value::View;
+use crate::value::{EntryCopy, View};
 use crate::zset::ZsetRef;
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -41,19 +43,34 @@ fn sort(cx: &mut Context<'_>, request: &Request<'_>, may_store: bool) -> Result<
     let slot = cx.data.keyspace.is_slotted().then_some(cx.data.db_slot.slot());
     let denied = cx.data.counters.denies_patterns;
     let options = SortOptions::parse(&request.args[2..], may_store, slot, denied)?;
-    let elements = elements(&mut cx.data, request, &options)?;
+    // The elements borrow from a copy, because the patterns look up further keys.
+    let source = cx.data.read(request.hash, request.arg(1)).map(EntryCopy::of);
+    let mut texts = Vec::new();
+    let elements = match &source {
+        Some(source) => elements(&mut cx.data, (source.view(), &mut texts), &options)?,
+        None => Vec::new(),
+    };
     match options.store {
-        Some(key) => store(cx, key, &options, elements),
+        Some(key) => store(cx, key, &options, &elements),
         None => reply(cx, &options, &elements),
     }
     Ok(())
 }
 
-/// Whether a request sorts all elements of its key, and neither reads nor writes another key.
-pub(super) fn sorts_only_its_key(request: &Request<'_>) -> bool {
-    SortOptions::parse(&request.args[2..], true, None, false).is_ok_and(|options| {
-        matches!(options.by, By::Element) && options.get.is_empty() && options.store.is_none()
-    })
+/// How a valid request can run if its key is large. Returns `None` if it sorts nothing, and has a
+/// short reply.
+pub(super) fn method(request: &Request<'_>) -> Option<Method> {
+    let options = SortOptions::parse(&request.args[2..], true, None, false).ok()?;
+    match options.store {
+        _ if matches!(options.by, By::Nothing)
+            && (0..=SMALL_COUNT as i64).contains(&options.limit.1) =>
+        {
+            None
+        }
+        _ if options.reads_other_keys() => Some(Method::Inline),
+        Some(_) => Some(Method::FrozenWrite),
+        None => Some(Method::FrozenRead),
+    }
 }
 
 /// The options of SORT.
@@ -131,6 +148,10 @@ impl<'a> SortOptions<'a> {
         args.finish().map(|()| options)
     }
 
+    fn reads_other_keys(&self) -> bool {
+        matches!(self.by, By::Pattern(_)) || self.get.iter().any(|get| *get != b"#")
+    }
+
     /// Returns the range that LIMIT selects from `len` elements.
     fn range(&self, len: usize) -> Range<usize> {
         let (start, count) = self.limit;
@@ -140,136 +161,151 @@ impl<'a> SortOptions<'a> {
     }
 }
 
-/// Returns the selected elements in sorted order.
-fn elements(
+/// Returns the selected elements in sorted order. Those of a list borrow from `texts`.
+fn elements<'v>(
     data: &mut Data<'_>,
-    request: &Request<'_>,
+    (view, texts): (View<'v>, &'v mut Vec<u8>),
     options: &SortOptions<'_>,
-) -> Result<Vec<Vec<u8>>, &'static str> {
-    let in_script = data.counters.in_script;
-    let view = data.read(request.hash, request.arg(1)).map(EntryRef::view);
-    let Some(view) = view else { return Ok(Vec::new()) };
+) -> Result<Vec<Element<'v>>, &'static str> {
     // A script gets a set in order, as in Redis.
-    let needs_order = in_script && SetRef::of(view).is_some();
-    if let (By::Nothing, false) = (options.by, needs_order)
-        && let Some(elements) = in_place(view, options)
-    {
-        return Ok(elements);
+    let needs_order = data.counters.in_script && SetRef::of(view).is_some();
+    let is_stored_set = SetRef::of(view).is_some() && options.store.is_some();
+    if matches!(options.by, By::Nothing) && !needs_order && !is_stored_set {
+        return in_place(view, texts, options);
     }
-    let mut elements = all(view).ok_or(text::WRONG_TYPE)?;
-    if SetRef::of(view).is_some() && options.alpha && matches!(options.by, By::Pattern(_)) {
-        // Set order is unspecified, and replicas must compute the same result.
-        elements.sort_unstable();
-    }
-    let range = options.range(elements.len());
-    let weights = weights(data, options, &elements)?.into_iter().zip(elements).enumerate();
-    let row = |(place, (weight, element))| SortItem { weight, element, place };
-    let mut rows: Vec<SortItem> = weights.map(row).collect();
-    let compare = |a: &SortItem, b: &SortItem| a.compare(b, options.descending);
-    if range.end > 0 && range.end < rows.len() {
-        // Elements past the limit need no sorting.
-        rows.select_nth_unstable_by(range.end - 1, compare);
-        rows.truncate(range.end);
-    }
-    rows.sort_unstable_by(compare);
-    rows.truncate(range.end);
-    Ok(rows.drain(range.start..).map(|row| row.element).collect())
-}
-
-/// Returns elements in stored order; `None` for a set whose result is stored.
-fn in_place(view: View<'_>, options: &SortOptions<'_>) -> Option<Vec<Vec<u8>>> {
-    if let Some(list) = ListRef::of(view) {
-        let (range, len) = (options.range(list.len()), list.len());
-        return Some(if options.descending {
-            texts(list, len - range.end..len - range.start, Side::Right)
-        } else {
-            texts(list, range, Side::Left)
-        });
-    }
-    if let Some(sorted) = ZsetRef::of(view) {
-        let (mut range, len) = (options.range(sorted.len()), sorted.len());
-        if options.descending {
-            range = len - range.end..len - range.start;
-        }
-        let mut members = Vec::with_capacity(range.len());
-        sorted.range(range, options.descending, |member, _| members.push(member.to_vec()));
-        return Some(members);
-    }
-    let set = SetRef::of(view).filter(|_| options.store.is_none())?;
-    let members = set.members();
-    Some(members[options.range(members.len())].iter().map(|member| member.to_vec()).collect())
-}
-
-fn texts(list: ListRef<'_>, ranks: Range<usize>, from: Side) -> Vec<Vec<u8>> {
-    let mut texts = Vec::with_capacity(ranks.len());
-    list.each(ranks, from, |item| texts.push(item.element().to_vec()));
-    texts
-}
-
-/// All elements, unless the value is of another type.
-fn all(view: View<'_>) -> Option<Vec<Vec<u8>>> {
-    if let Some(list) = ListRef::of(view) {
-        return Some(texts(list, 0..list.len(), Side::Left));
-    }
-    let mut members = Vec::new();
-    if let Some(set) = SetRef::of(view) {
-        set.each(|member| members.push(member.to_vec()));
-    } else {
-        ZsetRef::of(view)?.each(|member, _| members.push(member.to_vec()));
-    }
-    Some(members)
-}
-
-/// What an element is compared by.
-enum Weight {
-    Number(f64),
-    Text(Option<Vec<u8>>),
-    /// The element itself, as text.
-    Itself,
-}
-
-/// An element to be sorted.
-struct SortItem {
-    weight: Weight,
-    element: Vec<u8>,
-    /// Where it was before.
-    place: usize,
-}
-
-impl SortItem {
-    /// Compares two elements. Ties keep their original order, so the result is deterministic.
-    fn compare(&self, other: &Self, descending: bool) -> Ordering {
-        let order = match (&self.weight, &other.weight) {
-            // Missing weights sort first.
-            (Weight::Text(a), Weight::Text(b)) => a.cmp(b),
-            (Weight::Number(a), Weight::Number(b)) if a != b => a.total_cmp(b),
-            _ => self.element.cmp(&other.element),
-        };
-        let order = if descending { order.reverse() } else { order };
-        order.then(self.place.cmp(&other.place))
-    }
-}
-
-fn weights(
-    data: &mut Data<'_>,
-    options: &SortOptions<'_>,
-    elements: &[Vec<u8>],
-) -> Result<Vec<Weight>, &'static str> {
-    let weight = |element: &Vec<u8>| match options.by {
+    let direction = |order: Ordering| if options.descending { order.reverse() } else { order };
+    match options.by {
         By::Pattern(pattern) if options.alpha => {
-            Some(Weight::Text(look_up(data, pattern, element, |found| found.map(Found::into_text))))
-        }
-        By::Pattern(pattern) => {
-            let text = look_up(data, pattern, element, |found| found.map(Found::into_text));
-            text.map_or(Some(0.0), |text| score(&text)).map(Weight::Number)
+            let mut elements = rows(view, texts, |element| element)?;
+            if SetRef::of(view).is_some() {
+                // Set order is unspecified, and replicas must compute the same result.
+                elements.sort_unstable_by(compare_texts);
+            }
+            let row =
+                |(place, element)| ((text_of_pattern(data, pattern, element), place), element);
+            let rows = elements.into_iter().enumerate().map(row).collect();
+            // Missing weights sort first, and ties keep their order.
+            Ok(select(rows, options, |((a, a_place), _), ((b, b_place), _)| {
+                direction(Option::cmp(a, b)).then(usize::cmp(a_place, b_place))
+            }))
         }
         // A set is stored in the order of its members' bytes if in no other.
-        By::Nothing => Some(Weight::Itself),
-        By::Element if options.alpha => Some(Weight::Itself),
-        By::Element => score(element).map(Weight::Number),
+        By::Nothing | By::Element if options.alpha || matches!(options.by, By::Nothing) => {
+            let rows = rows(view, texts, |element| ((), element))?;
+            Ok(select(rows, options, |(_, a), (_, b)| direction(compare_texts(a, b))))
+        }
+        by => {
+            let mut are_numbers = true;
+            let rows = rows(view, texts, |element| {
+                let number = match (by, element) {
+                    _ if !are_numbers => None,
+                    (By::Pattern(pattern), _) => text_of_pattern(data, pattern, element)
+                        .map_or(Some(0.0), |text| score(&text)),
+                    (_, Element::Int(number)) => Some(number as f64),
+                    (_, Element::Bytes(text)) => score(text),
+                };
+                are_numbers &= number.is_some();
+                (number.unwrap_or_default(), element)
+            })?;
+            if !are_numbers {
+                return Err(NOT_A_SCORE);
+            }
+            Ok(select(rows, options, |(a, a_element), (b, b_element)| {
+                direction(if a == b { compare_texts(a_element, b_element) } else { a.total_cmp(b) })
+            }))
+        }
+    }
+}
+
+/// Sorts elements with their weights, and returns those that LIMIT selects.
+fn select<'v, W>(
+    mut rows: Vec<(W, Element<'v>)>,
+    options: &SortOptions<'_>,
+    compare: impl Fn(&(W, Element<'v>), &(W, Element<'v>)) -> Ordering,
+) -> Vec<Element<'v>> {
+    let range = options.range(rows.len());
+    if range.end > 0 && range.end < rows.len() {
+        // Elements past the limit need no sorting.
+        rows.select_nth_unstable_by(range.end - 1, &compare);
+    }
+    rows.truncate(range.end);
+    rows.sort_unstable_by(&compare);
+    rows.into_iter().skip(range.start).map(|(_, element)| element).collect()
+}
+
+fn compare_texts(a: &Element<'_>, b: &Element<'_>) -> Ordering {
+    a.with(|a| b.with(|b| a.cmp(b)))
+}
+
+/// Returns the selected elements in stored order.
+fn in_place<'v>(
+    view: View<'v>,
+    texts: &'v mut Vec<u8>,
+    options: &SortOptions<'_>,
+) -> Result<Vec<Element<'v>>, &'static str> {
+    let ranks = |len| match options.range(len) {
+        range if options.descending => len - range.end..len - range.start,
+        range => range,
     };
-    let weights: Option<Vec<Weight>> = elements.iter().map(weight).collect();
-    weights.ok_or(NOT_A_SCORE)
+    let mut elements = Vec::new();
+    if let Some(list) = ListRef::of(view) {
+        let from = if options.descending { Side::Right } else { Side::Left };
+        elements.extend(copy_elements(list, ranks(list.len()), from, texts));
+    } else if let Some(sorted) = ZsetRef::of(view) {
+        sorted.range(ranks(sorted.len()), options.descending, |member, _| elements.push(member));
+    } else {
+        let members = SetRef::of(view).ok_or(text::WRONG_TYPE)?.members();
+        elements.extend(&members[options.range(members.len())]);
+    }
+    Ok(elements)
+}
+
+/// Copies elements of a list to `texts`, each after its length. They cannot be borrowed from the
+/// list, which may be compressed.
+fn copy_elements<'v>(
+    list: ListRef<'_>,
+    ranks: Range<usize>,
+    from: Side,
+    texts: &'v mut Vec<u8>,
+) -> impl Iterator<Item = Element<'v>> + use<'v> {
+    list.each(ranks, from, |item| {
+        item.element().with(|text| {
+            texts.extend_from_slice(&(text.len() as u32).to_ne_bytes());
+            texts.extend_from_slice(text);
+        });
+    });
+    let mut rest: &[u8] = texts;
+    std::iter::from_fn(move || {
+        let len;
+        (len, rest) = rest.split_first_chunk()?;
+        rest.split_off(..u32::from_ne_bytes(*len) as usize).map(Element::of)
+    })
+}
+
+/// A row for each element, unless the value is of another type.
+fn rows<'v, R>(
+    view: View<'v>,
+    texts: &'v mut Vec<u8>,
+    mut row: impl FnMut(Element<'v>) -> R,
+) -> Result<Vec<R>, &'static str> {
+    let mut rows = Vec::new();
+    if let Some(list) = ListRef::of(view) {
+        rows.reserve_exact(list.len());
+        rows.extend(copy_elements(list, 0..list.len(), Side::Left, texts).map(row));
+    } else if let Some(set) = SetRef::of(view) {
+        rows.reserve_exact(set.len());
+        set.each(|member| rows.push(row(member)));
+    } else {
+        let sorted = ZsetRef::of(view).ok_or(text::WRONG_TYPE)?;
+        rows.reserve_exact(sorted.len());
+        sorted.each(|member, _| rows.push(row(member)));
+    }
+    Ok(rows)
+}
+
+/// The text that a pattern stands for with one element.
+fn text_of_pattern(data: &mut Data<'_>, pattern: &[u8], element: Element<'_>) -> Option<Vec<u8>> {
+    element.with(|element| look_up(data, pattern, element, |found| found.map(Found::into_text)))
 }
 
 /// Parses a number like C's strtod: stops at NUL, allows leading whitespace, and reads an empty
@@ -332,39 +368,41 @@ fn look_up<R>(
     })
 }
 
-fn reply(cx: &mut Context<'_>, options: &SortOptions<'_>, elements: &[Vec<u8>]) {
+fn reply(cx: &mut Context<'_>, options: &SortOptions<'_>, elements: &[Element<'_>]) {
     let Context { data, reply, splices, .. } = cx;
     reply.array(elements.len() * options.get.len().max(1));
     for element in elements {
         if options.get.is_empty() {
-            reply.bulk(element);
+            element.reply(reply);
         }
         for pattern in &options.get {
-            look_up(data, pattern, element, |found| match found {
-                None => reply.null(),
-                Some(Found::String(view)) => reply_string(reply, splices, view),
-                Some(Found::Element(element)) => reply.bulk(element),
-                Some(Found::Field(value)) => value.element.reply(reply),
+            element.with(|element| {
+                look_up(data, pattern, element, |found| match found {
+                    None => reply.null(),
+                    Some(Found::String(view)) => reply_string(reply, splices, view),
+                    Some(Found::Element(element)) => reply.bulk(element),
+                    Some(Found::Field(value)) => value.element.reply(reply),
+                });
             });
         }
     }
 }
 
 /// Stores the result as a list, replacing the key. An empty result deletes it.
-fn store(cx: &mut Context<'_>, key: &[u8], options: &SortOptions<'_>, elements: Vec<Vec<u8>>) {
-    let mut texts = elements;
-    if !options.get.is_empty() {
-        let pairs =
-            texts.iter().flat_map(|element| options.get.iter().map(move |get| (element, get)));
-        let text = |found: Option<Found<'_>>| found.map(Found::into_text).unwrap_or_default();
-        texts = pairs.map(|(element, get)| look_up(&mut cx.data, get, element, text)).collect();
-    }
-    let existed = list::store(&mut cx.data, key, &texts);
+fn store(cx: &mut Context<'_>, key: &[u8], options: &SortOptions<'_>, elements: &[Element<'_>]) {
+    let pairs =
+        elements.iter().flat_map(|element| options.get.iter().map(move |get| (element, get)));
+    let found = pairs
+        .map(|(element, get)| text_of_pattern(&mut cx.data, get, *element).unwrap_or_default());
+    let found = Vec::from_iter(found);
+    let found = Vec::from_iter(found.iter().map(|text| Element::Bytes(text)));
+    let texts = if options.get.is_empty() { elements } else { &found };
+    let existed = list::store(&mut cx.data, key, texts);
     let changes = if texts.is_empty() { u64::from(existed) } else { texts.len() as u64 };
-    let has_patterns = matches!(options.by, By::Pattern(_)) || !options.get.is_empty();
-    if changes > 0 && has_patterns && cx.data.keyspace.is_slotted() {
+    if changes > 0 && options.reads_other_keys() && cx.data.keyspace.is_slotted() {
         // The target of a slot migration may not have the keys of the patterns yet.
         cx.data.effects.command(changes, &[b"DEL", key]);
+        let texts = Vec::from_iter(texts.iter().map(|text| text.to_vec()));
         let words: Vec<&[u8]> =
             [b"RPUSH", key].into_iter().chain(texts.iter().map(|text| &text[..])).collect();
         if !texts.is_empty() {

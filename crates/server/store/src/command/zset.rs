@@ -13,6 +13,7 @@ mod source;
 pub(super) use add::zadd;
 pub(super) use algebra::HANDLERS as ALGEBRA;
 pub(super) use range::range_len;
+pub(super) use remove::removed_len;
 pub(super) use source::{Propagation, store};
 
 use super::args::text;

@@ -32,6 +32,17 @@ impl EntryCopy {
         EntryCopy { value, expires: entry.expires(), access: entry.access() }
     }
 
+    /// The copied value.
+    pub(crate) fn view(&self) -> View<'_> {
+        match &self.value {
+            Value::Int(n) => View::Int(*n),
+            Value::Bytes(bytes) | Value::Raw(bytes) => View::Bytes(bytes),
+            Value::Big(big) => View::Big(big),
+            Value::Packed(packing, bytes) => View::Packed(*packing, bytes),
+            Value::Large(large) => View::Large(large),
+        }
+    }
+
     /// Replaces the LRU or LFU bits.
     pub(crate) fn with_access(self, access: u32) -> Self {
         EntryCopy { access, ..self }

@@ -4,6 +4,7 @@ mod access;
 mod checklist;
 mod commands;
 mod configuration;
+mod growth;
 mod health;
 mod lossless;
 mod manager;
@@ -61,6 +62,7 @@ pub fn risks_with_options(deployment: &Deployment, options: &[String]) -> Vec<Ri
     let mut report = Report { deployment, commands, risks: Vec::new() };
     manager::check(&mut report);
     health::check(&mut report);
+    growth::check(&mut report);
     lossless::check(&mut report);
     placement::check(&mut report);
     configuration::check(&mut report);

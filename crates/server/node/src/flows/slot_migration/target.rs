@@ -218,7 +218,14 @@ impl ImportApplier<'_> {
             encode(args, &mut self.raw);
             let taken =
                 EffectsSummary { changes: 1, verbatim: true, commands: 0, independent: false };
-            node.stream.write(&Change { db, taken, effects: &[], args, raw: &self.raw });
+            node.stream.write(&Change {
+                db,
+                taken,
+                effects: &[],
+                shared: &[],
+                args,
+                raw: &self.raw,
+            });
         }
         Some(())
     }

@@ -7,7 +7,8 @@ use crate::command::zset::{Propagation, store};
 use crate::events::Event;
 use crate::geo::{Area, Point, Shape, partial_sort};
 use crate::pack::Element;
-use crate::zset::{MemberId, ZsetRef};
+use crate::zset::{Bound, MemberId, ZsetRef};
+use wire::command::CommandId;
 use wire::reply::Reply;
 
 /// A member inside the area. Its name is looked up only if it is part of the result.
@@ -50,6 +51,29 @@ pub(super) fn search(
     };
     store(cx, destination, elements, event, propagation);
     Ok(())
+}
+
+/// How many members a valid search has to examine at most, and whether it stores its result.
+pub(in crate::command) fn candidates(
+    id: CommandId,
+    request: &Request<'_>,
+    zset: ZsetRef<'_>,
+) -> Option<(usize, bool)> {
+    let form = match id {
+        CommandId::Georadius => Form::Radius,
+        CommandId::GeoradiusRo => Form::RadiusRo,
+        CommandId::Georadiusbymember => Form::Member,
+        CommandId::GeoradiusbymemberRo => Form::MemberRo,
+        CommandId::Geosearch => Form::Search,
+        _ => Form::SearchStore,
+    };
+    let ZsetRef::Large(large) = zset else { return None };
+    let options = SearchOptions::parse(request.args, form, Some(zset)).ok()?;
+    let area = Area::new(options.shape.as_ref()?, options.centre, options.unit_m);
+    let rank = |score| large.count_before(Bound { at: score, after: false });
+    let len = area.score_ranges().into_iter().map(|scores| rank(scores.end) - rank(scores.start));
+    let most = options.count.filter(|_| options.any).unwrap_or(usize::MAX);
+    Some((len.sum::<usize>().min(most), options.destination.is_some()))
 }
 
 /// Returns the result, sorted and limited as requested.

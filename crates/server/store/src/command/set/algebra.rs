@@ -5,8 +5,10 @@ use super::super::{Context, Data, Handler, Request, finish};
 use super::as_set;
 use crate::events::Event;
 use crate::map::Map;
+use crate::pack::Element;
 use crate::set::{self, SetRef};
 use crate::table::{Hash, Hasher};
+use crate::value::{Large, NewEntryValue};
 use wire::command::CommandId;
 
 pub(in super::super) const HANDLERS: &[(CommandId, Handler)] = &[
@@ -30,24 +32,24 @@ enum Operation {
 }
 
 fn reply_result(cx: &mut Context<'_>, request: &Request<'_>, operation: Operation) {
-    match members(cx, &request.args[1..], operation, usize::MAX) {
-        Ok(members) => {
-            cx.reply.set(members.len());
-            for member in &members {
-                cx.reply.bulk(member);
-            }
-        }
-        Err(error) => cx.reply.error(error),
-    }
+    let inputs = match Inputs::read(&mut cx.data, &request.args[1..]) {
+        Ok(inputs) => inputs,
+        Err(error) => return cx.reply.error(error),
+    };
+    let start = cx.reply.position();
+    let len = inputs.each(operation, usize::MAX, |member| member.reply(&mut cx.reply));
+    cx.reply.insert(start, |reply| reply.set(len));
 }
 
 fn store_result(cx: &mut Context<'_>, request: &Request<'_>, operation: Operation) {
-    let members = match members(cx, &request.args[2..], operation, usize::MAX) {
-        Ok(members) => members,
+    let most_packed = cx.data.thresholds.intset_entries.max(cx.data.thresholds.set_entries);
+    let members = match Inputs::read(&mut cx.data, &request.args[2..]) {
+        Ok(inputs) => inputs.collect(operation, most_packed as usize),
         Err(error) => return cx.reply.error(error),
     };
-    let existed = store(&mut cx.data, request, &members);
-    if existed || !members.is_empty() {
+    let len = members.len();
+    let existed = store(&mut cx.data, request, members);
+    if existed || len > 0 {
         cx.data.effects.verbatim(1);
     }
     let event = match operation {
@@ -55,23 +57,30 @@ fn store_result(cx: &mut Context<'_>, request: &Request<'_>, operation: Operatio
         Operation::Intersection => Event::SINTERSTORE,
         Operation::Difference => Event::SDIFFSTORE,
     };
-    cx.data.notify_store(event, request.arg(1), existed, members.len());
-    cx.reply.integer(members.len() as i64);
+    cx.data.notify_store(event, request.arg(1), existed, len);
+    cx.reply.integer(len as i64);
 }
 
 /// Replaces the first key with a set, or deletes it if `members` is empty. Returns whether the key
 /// existed.
-fn store(data: &mut Data<'_>, request: &Request<'_>, members: &[Vec<u8>]) -> bool {
-    if members.is_empty() {
+fn store(data: &mut Data<'_>, request: &Request<'_>, members: Members) -> bool {
+    if members.len() == 0 {
         return data.clear(request.hash, request.arg(1));
     }
     let settings = (data.keyspace.hasher(), data.thresholds);
     let mut edit = data.edit(request.hash, request.arg(1));
     let existed = edit.remove();
+    let members = match members {
+        Members::Few(members) => members,
+        Members::Many(map) => {
+            edit.put(NewEntryValue::Large(Large::Set(map)), None);
+            return existed;
+        }
+    };
     // Add a non-integer first, if any, so that the initial encoding suits all members.
     let odd = members.iter().position(|member| wire::number::parse_i64(member).is_none());
     let first = odd.map(|odd| &members[odd]);
-    for member in first.into_iter().chain(members) {
+    for member in first.into_iter().chain(&members) {
         set::add(&mut edit, settings, member, members.len());
     }
     existed
@@ -100,87 +109,149 @@ fn count(
             _ => return Err(text::SYNTAX),
         };
     }
-    let members = members(cx, keys, operation, most)?;
-    cx.reply.integer(members.len() as i64);
+    let len = Inputs::read(&mut cx.data, keys)?.each(operation, most, |_| {});
+    cx.reply.integer(len as i64);
     Ok(())
 }
 
-/// Computes up to `most` members of the result. Checks every key's type even if the result is
-/// already empty.
-fn members(
-    cx: &mut Context<'_>,
-    keys: &[&[u8]],
-    operation: Operation,
-    most: usize,
-) -> Result<Vec<Vec<u8>>, &'static str> {
-    let mut found: Vec<(Hash, bool)> = Vec::with_capacity(keys.len());
-    for key in keys {
-        let hash = cx.data.keyspace.hash(key);
-        let set = as_set(cx.data.read(hash, key))?;
-        found.push((hash, set.is_some()));
-    }
-    let (keyspace, db_slot) = (&*cx.data.keyspace, cx.data.db_slot);
-    let sets: Vec<Option<SetRef<'_>>> = keys
-        .iter()
-        .zip(found)
-        // On a replica an expired key still exists but is hidden.
-        .map(|(key, (hash, shown))| keyspace.get(db_slot, hash, key).filter(|_| shown))
-        .map(|entry| entry.and_then(|entry| SetRef::of(entry.view())))
-        .collect();
-    let hasher = keyspace.hasher();
-    Ok(match operation {
-        Operation::Union => union(sets.into_iter().flatten(), hasher, most),
-        Operation::Intersection => match sets.into_iter().collect::<Option<Vec<_>>>() {
-            Some(sets) => intersection(sets, hasher, most),
-            None => Vec::new(),
-        },
-        Operation::Difference => difference(&sets, hasher, most),
-    })
+/// A result that is to be stored.
+enum Members {
+    Few(Vec<Vec<u8>>),
+    /// Too many for a packed encoding.
+    Many(Map),
 }
 
-fn union<'a>(sets: impl Iterator<Item = SetRef<'a>>, hasher: Hasher, most: usize) -> Vec<Vec<u8>> {
-    let (mut seen, mut members) = (Map::default(), Vec::new());
-    for set in sets {
-        set.each(|member| {
-            member.with(|member| {
-                if members.len() < most
-                    && seen.put(hasher, (hasher.hash(member), member), b"", None)
-                {
-                    members.push(member.to_vec());
+impl Members {
+    fn len(&self) -> usize {
+        match self {
+            Members::Few(members) => members.len(),
+            Members::Many(map) => map.len(),
+        }
+    }
+}
+
+fn insert(map: &mut Map, hasher: Hasher, member: &[u8]) -> bool {
+    let hash = hasher.hash(member);
+    // Storing a member again would copy a node that the map shares.
+    map.get(hash, member).is_none() && map.put(hasher, (hash, member), b"", None)
+}
+
+/// The sets of a request. `None` stands for a missing key.
+struct Inputs<'a> {
+    sets: Vec<Option<SetRef<'a>>>,
+    hasher: Hasher,
+}
+
+impl<'a> Inputs<'a> {
+    /// Checks every key's type, even if the result is already empty.
+    fn read(data: &'a mut Data<'_>, keys: &[&[u8]]) -> Result<Self, &'static str> {
+        let mut found: Vec<(Hash, bool)> = Vec::with_capacity(keys.len());
+        for key in keys {
+            let hash = data.keyspace.hash(key);
+            let set = as_set(data.read(hash, key))?;
+            found.push((hash, set.is_some()));
+        }
+        let (keyspace, db_slot) = (&*data.keyspace, data.db_slot);
+        let sets = keys
+            .iter()
+            .zip(found)
+            // On a replica an expired key still exists but is hidden.
+            .map(|(key, (hash, shown))| keyspace.get(db_slot, hash, key).filter(|_| shown))
+            .map(|entry| entry.and_then(|entry| SetRef::of(entry.view())))
+            .collect();
+        Ok(Inputs { sets, hasher: keyspace.hasher() })
+    }
+
+    /// Takes the largest set that is a map.
+    fn take_largest_map(&mut self) -> Option<&'a Map> {
+        let maps = self.sets.iter_mut().filter(|set| matches!(set, Some(SetRef::Map(_))));
+        match maps.max_by_key(|set| set.map(SetRef::len))?.take()? {
+            SetRef::Map(map) => Some(map),
+            _ => None,
+        }
+    }
+
+    /// Computes the result. A union shares the nodes of its largest input.
+    fn collect(mut self, operation: Operation, most_packed: usize) -> Members {
+        let hasher = self.hasher;
+        let is_large = |set: &SetRef<'_>| set.len() > most_packed;
+        if operation == Operation::Union
+            && self.sets.iter().flatten().any(is_large)
+            && let Some(mut map) = self.take_largest_map().cloned()
+        {
+            for set in self.sets.iter().flatten() {
+                set.each(|member| _ = member.with(|member| insert(&mut map, hasher, member)));
+            }
+            map.take_copied();
+            return Members::Many(map);
+        }
+        let (mut few, mut many) = (Vec::new(), Map::default());
+        self.each(operation, usize::MAX, |member| {
+            if few.len() < most_packed {
+                few.push(member.to_vec());
+            } else {
+                member.with(|member| many.put(hasher, (hasher.hash(member), member), b"", None));
+            }
+        });
+        if many.is_empty() {
+            return Members::Few(few);
+        }
+        for member in few {
+            insert(&mut many, hasher, &member);
+        }
+        Members::Many(many)
+    }
+
+    /// Visits up to `most` members of the result, and returns their number.
+    fn each(
+        mut self,
+        operation: Operation,
+        most: usize,
+        mut visit: impl FnMut(Element<'a>),
+    ) -> usize {
+        let (hasher, mut len) = (self.hasher, 0);
+        let mut filter = |set: SetRef<'a>, belongs: &mut dyn FnMut(&[u8]) -> bool| {
+            set.each(|member| {
+                if len < most && member.with(&mut *belongs) {
+                    len += 1;
+                    visit(member);
                 }
             });
-        });
+        };
+        match operation {
+            Operation::Union => {
+                let largest = self.take_largest_map().map(SetRef::Map);
+                largest.into_iter().for_each(|set| filter(set, &mut |_| true));
+                let mut seen = Map::default();
+                for set in self.sets.into_iter().flatten() {
+                    filter(set, &mut |member| {
+                        largest.is_none_or(|largest| !largest.contains(hasher, member))
+                            && seen.put(hasher, (hasher.hash(member), member), b"", None)
+                    });
+                }
+            }
+            Operation::Intersection => {
+                let mut sets =
+                    self.sets.into_iter().collect::<Option<Vec<_>>>().unwrap_or_default();
+                // The smallest one bounds the result.
+                sets.sort_by_key(|set| set.len());
+                if let Some((first, others)) = sets.split_first() {
+                    filter(*first, &mut |member| {
+                        others.iter().all(|set| set.contains(hasher, member))
+                    });
+                }
+            }
+            Operation::Difference => {
+                if let Some((Some(first), others)) = self.sets.split_first() {
+                    let mut others: Vec<SetRef<'_>> = others.iter().copied().flatten().collect();
+                    // The largest one is the most likely to hold a member.
+                    others.sort_by_key(|set| std::cmp::Reverse(set.len()));
+                    filter(*first, &mut |member| {
+                        !others.iter().any(|set| set.contains(hasher, member))
+                    });
+                }
+            }
+        }
+        len
     }
-    members
-}
-
-fn intersection(mut sets: Vec<SetRef<'_>>, hasher: Hasher, most: usize) -> Vec<Vec<u8>> {
-    // The smallest one bounds the result.
-    sets.sort_by_key(|set| set.len());
-    let mut members = Vec::new();
-    let Some((first, others)) = sets.split_first() else { return members };
-    first.each(|member| {
-        member.with(|member| {
-            if members.len() < most && others.iter().all(|set| set.contains(hasher, member)) {
-                members.push(member.to_vec());
-            }
-        });
-    });
-    members
-}
-
-fn difference(sets: &[Option<SetRef<'_>>], hasher: Hasher, most: usize) -> Vec<Vec<u8>> {
-    let mut members = Vec::new();
-    let Some((Some(first), others)) = sets.split_first() else { return members };
-    let mut others: Vec<SetRef<'_>> = others.iter().copied().flatten().collect();
-    // The largest one is the most likely to hold a member.
-    others.sort_by_key(|set| std::cmp::Reverse(set.len()));
-    first.each(|member| {
-        member.with(|member| {
-            if members.len() < most && !others.iter().any(|set| set.contains(hasher, member)) {
-                members.push(member.to_vec());
-            }
-        });
-    });
-    members
 }

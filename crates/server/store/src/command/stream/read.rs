@@ -4,6 +4,7 @@ use super::arguments::{self, ErrorReply};
 use super::delivery::{self, Delivery};
 use super::{Key, Outcome, key_at, read, reply_each, reply_entry, reply_id_and_fields};
 use crate::command::args::{is, text};
+use crate::command::cost::SMALL_COUNT;
 use crate::command::{Block, Context, Data, Request, WakeCondition, timeout};
 use crate::stream::{Entry, Id, Log};
 use smallvec::SmallVec;
@@ -38,7 +39,6 @@ pub(in crate::command) fn range_len(
     reverse: bool,
     log: &Log,
 ) -> Option<usize> {
-    const SMALL_COUNT: usize = 1000;
     let (start, end, count) = range_options(request, reverse).ok()?;
     let len = || log.rank(end).saturating_sub(log.rank(start)).min(count);
     Some(if count <= SMALL_COUNT { count } else { len() })
@@ -232,6 +232,19 @@ fn least_idle(word: &[u8]) -> Result<u64, &'static str> {
     let idle = arguments::integer(word);
     let idle = idle.map_err(|_| "ERR min-idle-time is not an integer or out of range")?;
     u64::try_from(idle).map_err(|_| "ERR min-idle-time must be a positive integer")
+}
+
+/// For each stream that a valid XREAD reads after a given ID: the argument with its key, that ID
+/// and the count. Returns `None` if a small count or a limit makes the reply short.
+pub(in crate::command) fn long_reads<'r>(
+    request: &Request<'r>,
+    now: u64,
+) -> Option<impl Iterator<Item = (usize, Id, usize)> + use<'r>> {
+    let options = XreadOptions::read(request.args, false, now).ok()?;
+    let count = options.count.min(options.budget.entries.unwrap_or(usize::MAX));
+    let ids = options.keys.clone().zip(&request.args[options.keys.end..]);
+    let reads = ids.filter_map(move |(key, id)| Some((key, arguments::id(id).ok()?, count)));
+    (count > SMALL_COUNT && options.budget.bytes.is_none()).then_some(reads)
 }
 
 pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) -> Outcome {

@@ -1,6 +1,7 @@
 //! ZRANGE, its variants and ZRANGESTORE.
 
 use super::super::args::{is, text};
+use super::super::cost::SMALL_COUNT;
 use super::bounds::{By, RangeSpec};
 use super::source::{Propagation, store};
 use super::{Context, ErrorText, Pairs, Request, finish};
@@ -106,10 +107,11 @@ pub(in crate::command) fn range_len(
     request: &Request<'_>,
     sorted: ZsetRef<'_>,
 ) -> Option<usize> {
-    const SMALL_COUNT: i64 = 1000;
-    let options = RangeOptions::parse(&request.args[2..], named(id), false).ok()?;
-    Some(match options.limit.count {
-        count @ 0..=SMALL_COUNT => count as usize,
+    let is_stored = id == CommandId::Zrangestore;
+    let words = &request.args[2 + usize::from(is_stored)..];
+    let options = RangeOptions::parse(words, named(id), is_stored).ok()?;
+    Some(match usize::try_from(options.limit.count) {
+        Ok(count @ ..=SMALL_COUNT) => count,
         _ => options.ranks(sorted).len(),
     })
 }

@@ -3,6 +3,8 @@
 use super::bounds::{By, RangeSpec};
 use super::{Context, ErrorText, Request, finish};
 use crate::events::Event;
+use crate::zset::ZsetRef;
+use wire::command::CommandId;
 
 pub(super) fn zrem(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = cx.data.change(request.hash, request.arg(1)).map(|mut zset| {
@@ -11,6 +13,20 @@ pub(super) fn zrem(cx: &mut Context<'_>, request: &Request<'_>) {
     });
     let result = result.map(|removed| report(cx, request, removed, Event::ZREM));
     finish(result, cx);
+}
+
+/// The number of members that a valid request for a range removes.
+pub(in crate::command) fn removed_len(
+    id: CommandId,
+    request: &Request<'_>,
+    sorted: ZsetRef<'_>,
+) -> Option<usize> {
+    let by = match id {
+        CommandId::Zremrangebyrank => By::Rank,
+        CommandId::Zremrangebyscore => By::Score,
+        _ => By::Lex,
+    };
+    Some(RangeSpec::parse(by, request.arg(2), request.arg(3)).ok()?.ranks(sorted, false).len())
 }
 
 pub(super) fn remove_range(

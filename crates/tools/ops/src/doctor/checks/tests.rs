@@ -479,3 +479,19 @@ fn an_empty_server_is_no_remedy_while_a_shard_is_down() {
     assert!(suggests_one(degraded.clone()));
     assert!(!suggests_one(degraded.down("a:1").down("b:1")));
 }
+
+#[test]
+fn growing_keys_are_named_if_they_will_fill_the_memory() {
+    let with = |policy: &str, growth: u64| {
+        let memory = "maxmemory:100000000\nused_memory:40000000\nkeys_growth_seconds:60";
+        let prefix = format!("keyprefix0:pattern=jobs:*,bytes=2097152,growth={growth}");
+        let info = format!("{memory}\nmaxmemory_policy:{policy}\nkeys_growth_bytes:{growth}");
+        good_cluster().info("b:1", &format!("{info}\n{prefix}"))
+    };
+    let warning = "warning memory-growth: b:1 will reach maxmemory in about 58 min. These keys are \
+                   growing: jobs:* (2.0 MB, +1.0 MB a minute).";
+    expect(&with("noeviction", 1 << 20), "a:1", &[warning]);
+    expect(&with("noeviction", 1 << 10), "a:1", &[]);
+    expect(&with("noeviction", 0), "a:1", &[]);
+    expect(&with("allkeys-lru", 1 << 20), "a:1", &[]);
+}

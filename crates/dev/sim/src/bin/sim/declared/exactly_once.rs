@@ -31,6 +31,9 @@ const SLOW_INCREMENT: &str =
 
 /// LCS of two strings of this length runs in the background.
 const LONG_TEXT_LEN: i64 = 600;
+/// So does BITOP with this odd number of strings of this length.
+const MASKS: usize = 101;
+const MASK_LEN: i64 = 1 << 16;
 
 /// What these clients have seen.
 #[derive(Default)]
@@ -100,7 +103,7 @@ impl CountingClient {
         let roles: &[bool] = match server {
             // They share their connections, and their keys are on several shards.
             PROXY_HOST if is_cluster => &[false, true, false, false],
-            PROXY_HOST => &[false, true],
+            PROXY_HOST => &[false, true, false],
             _ => &[false],
         };
         let client = |(index, is_consumer): (usize, &bool)| CountingClient {
@@ -120,6 +123,8 @@ impl CountingClient {
 
     fn plan_requests(&mut self, conn: &mut Connection<'_>) {
         let key = &self.key;
+        // A proxy does not repeat a long request after every crash, and the queue must have no gap.
+        let may_be_long = !(self.is_strict && self.is_producer);
         let mut add = |line: String, expected| self.unsent.push_back((line, expected));
         match conn.rng.below(9) {
             _ if self.is_consumer => add("BLPOP queue 0".into(), Expected::Popped),
@@ -152,8 +157,16 @@ impl CountingClient {
                 news.published += 1;
                 add(format!("PUBLISH news {}", news.published), Expected::Pushed);
             }
-            // A proxy does not repeat a long read after every crash, so no strict client sends one.
-            8 if !self.is_strict && self.counter.is_some_and(|counter| counter % 4 == 1) => {
+            8 if may_be_long && self.counter.is_some_and(|counter| counter % 8 == 1) => {
+                // A second run of BITOP would clear the bit again.
+                let (mask, bits) = (format!("{{{key}}}mask"), format!("{{{key}}}bits"));
+                let (masks, bit) = (format!(" {mask}").repeat(MASKS), MASK_LEN * 8 - 1);
+                add(format!("SETBIT {mask} {bit} 1"), Expected::Number(0));
+                add(format!("BITOP XOR {bits} {bits}{masks}"), Expected::Number(MASK_LEN));
+                add(format!("GETBIT {bits} {bit}"), Expected::Number(1));
+                add(format!("DEL {mask} {bits}"), Expected::Number(2));
+            }
+            8 if may_be_long && self.counter.is_some_and(|counter| counter % 8 == 5) => {
                 let (text, len) = (format!("{{{key}}}text"), LONG_TEXT_LEN);
                 add(format!("SETRANGE {text} {} x", len - 1), Expected::Number(len));
                 add(format!("LCS {text} {text} LEN"), Expected::Number(len));
@@ -214,7 +227,8 @@ impl CountingClient {
 
     /// Begins again with other keys, after anything that leaves an outcome open.
     fn give_up(&mut self, why: &str, conn: &mut Connection<'_>) {
-        if self.is_strict {
+        let has_long_request = self.unanswered.iter().any(|own| matches!(own, Expected::Number(_)));
+        if self.is_strict && !(has_long_request && why.contains("The server crashed while")) {
             self.report(why);
         }
         conn.close();

@@ -1,0 +1,194 @@
+//! Writes of many elements, which are computed on another thread and installed in one step.
+
+use crate::deployment::{Client, Deployment, line, replies, say};
+use machine::Span;
+
+/// Enough elements for a long write.
+const LEN: usize = 51_000;
+
+/// Runs a line of Lua for each number `i` of [`LEN`].
+fn fill(d: &mut Deployment, body: &str) {
+    let script = format!("for i = 1, {LEN} do {body} end");
+    assert_eq!(d.ask_words(0, &[b"EVAL", script.as_bytes(), b"0"]), "(null)");
+}
+
+/// A server with the set `s` of [`LEN`] members.
+fn with_set() -> Deployment {
+    let mut d = Deployment::new(1, 1);
+    fill(&mut d, "redis.call('sadd', 's', i)");
+    d
+}
+
+/// A replica set whose primary, server 0, has the list `l`.
+fn replica_set() -> Deployment {
+    let mut d = Deployment::replica_set();
+    fill(&mut d, "redis.call('rpush', 'l', -i)");
+    d
+}
+
+/// Lets server 0 receive the requests of several clients in one iteration, in this order. Returns
+/// the replies of each client. Requests are separated by `; `.
+fn at_once<const N: usize>(d: &mut Deployment, inputs: [&str; N]) -> [Vec<String>; N] {
+    let clients = [(); N].map(|()| d.client(0));
+    d.world.run_for(Span::millis(100));
+    send_at_once(d, &clients, inputs);
+    d.world.run_for(Span::secs(1));
+    clients.map(|client| replies(&client))
+}
+
+fn send_at_once<const N: usize>(d: &mut Deployment, clients: &[Client; N], inputs: [&str; N]) {
+    d.world.pause(d.machines[0]);
+    for (client, input) in clients.iter().zip(inputs) {
+        client.borrow_mut().outgoing.push_back(input.split("; ").flat_map(line).collect());
+        d.world.run_for(Span::millis(10));
+    }
+    d.world.resume(d.machines[0]);
+}
+
+#[test]
+fn each_long_write_has_the_effects_that_it_has_in_a_transaction() {
+    let mut d = Deployment::new(1, 1);
+    fill(&mut d, "redis.call('sadd', 's', i) redis.call('rpush', 'l', -i)");
+    fill(&mut d, "redis.call('geoadd', 'z', i / 1e5, 0, i)");
+    d.ask_all(0, &["SADD t 1 2 x", "SETBIT b 60000000 1", "CONFIG SET notify-keyspace-events KA"]);
+    let listener = d.sent(0, "SUBSCRIBE __keyspace@0__:d");
+    let commands = "t SUNIONSTORE d s d; t SINTERSTORE d s s; l SDIFFSTORE d s t; \
+        t SDIFFSTORE d s s; t SUNIONSTORE d s l; \
+        t ZUNIONSTORE d 2 z t; t ZINTERSTORE d 2 z s AGGREGATE MAX; \
+        t ZDIFFSTORE d 2 z t; t ZRANGESTORE d z 1 -1; t SORT l DESC STORE d; t BITOP NOT d b; \
+        t GEOSEARCHSTORE d z FROMLONLAT 0 0 BYRADIUS 99 km; t GEORADIUS z 0 0 99 km STOREDIST d; \
+        z ZREMRANGEBYRANK d 1 -2; z ZREMRANGEBYSCORE d -inf +inf; z ZPOPMAX d 50500; \
+        z ZMPOP 2 none d MIN COUNT 50500; l RPOP d 50500; l LMPOP 1 d LEFT COUNT 99999";
+    for (count, case) in (1..).zip(commands.split("; ")) {
+        let (old, command) = case.split_once(' ').unwrap();
+        let [inline, long] = [true, false].map(|is_inline| {
+            let copy = format!("COPY {old} d REPLACE");
+            d.ask_all(0, &[&copy, "PEXPIREAT d 9999999999999"]);
+            d.world.run_for(Span::millis(10));
+            replies(&listener);
+            let requests: &[&str] =
+                if is_inline { &["MULTI", command, "EXEC"] } else { &[command] };
+            let reply = d.ask_all(0, requests);
+            let state = ["DEBUG DIGEST-VALUE d", "PEXPIRETIME d", "OBJECT ENCODING d"];
+            (reply, state.map(|query| d.ask(0, query)), replies(&listener))
+        });
+        assert!(inline == long, "{command}: {:?} {:?}", (&inline.1, &inline.2), (&long.1, &long.2));
+        assert_eq!(d.count(0, "long_writes"), count, "{command}");
+    }
+}
+
+#[test]
+fn only_the_writers_of_its_keys_wait_and_they_follow_it() {
+    let mut d = with_set();
+    let answers = at_once(
+        &mut d,
+        [
+            "SINTERSTORE d s s; SCARD d",
+            "SADD s late; SISMEMBER d late",
+            "MULTI; SCARD d; DEL d; EXEC",
+            "EXISTS d; SET other 1; SCARD s",
+        ],
+    );
+    assert_eq!(answers[0][0], format!(":{LEN}"));
+    assert_eq!(answers[1], [":1", ":0"]);
+    assert_eq!(answers[2][3], format!(":{LEN} :1"));
+    assert_eq!(answers[3], [":0", "OK", &format!(":{LEN}")]);
+    assert_eq!(d.count(0, "long_writes"), 1);
+    assert!(d.info(0, "cmdstat_sinterstore").starts_with("calls=1,"));
+}
+
+#[test]
+fn a_result_whose_input_has_changed_is_not_installed() {
+    for (change, expected) in [("FLUSHALL", 0), ("EVAL redis.call('srem','s',1) 0", LEN - 1)] {
+        let mut d = with_set();
+        let [stored, _] = at_once(&mut d, ["SINTERSTORE d s s", change]);
+        assert_eq!(stored, [format!(":{expected}")]);
+        assert_eq!(d.count(0, "long_writes"), 0);
+    }
+}
+
+#[test]
+fn long_writes_follow_each_other_and_wake_a_blocked_client() {
+    let mut d = with_set();
+    let answers = at_once(&mut d, ["ZUNIONSTORE d 1 s", "BZPOPMIN d 0", "ZUNIONSTORE e 1 s"]);
+    assert_eq!(answers, [[format!(":{LEN}")], ["d 1 1".into()], [format!(":{LEN}")]]);
+    assert_eq!(d.count(0, "long_writes"), 2);
+}
+
+#[test]
+fn its_reply_can_be_skipped_and_a_monitor_sees_it_once() {
+    let mut d = with_set();
+    let monitor = d.sent(0, "MONITOR");
+    let [answers] = at_once(&mut d, ["CLIENT REPLY SKIP; SINTERSTORE d s s; EXISTS d"]);
+    assert_eq!(answers, [":1"]);
+    assert_eq!(replies(&monitor).iter().filter(|text| text.contains("SINTERSTORE")).count(), 1);
+}
+
+#[test]
+fn a_demoted_primary_installs_nothing() {
+    let mut d = with_set();
+    let [stored, _] = at_once(&mut d, ["SINTERSTORE d s s", "REPLICAOF 10.9.9.9 6379"]);
+    assert!(stored[0].starts_with("-READONLY"), "{stored:?}");
+    assert_eq!(d.ask(0, "EXISTS d"), ":0");
+}
+
+#[test]
+fn the_replicas_of_a_deployment_compute_it_before_they_have_to_apply_it() {
+    let mut d = replica_set();
+    d.ask_all(0, &["DEBUG SET-ACTIVE-EXPIRE 0", "SET d old PX 1"]);
+    assert_eq!(d.ask(0, "SORT l STORE d"), format!(":{LEN}"));
+    assert!(d.ask(0, "LMPOP 1 l RIGHT COUNT 50500").starts_with("l -51000 "));
+    for server in 0..3 {
+        assert_eq!(d.count(server, "long_writes"), 2);
+        assert_eq!(d.ask(server, "DEBUG DIGEST"), d.ask(0, "DEBUG DIGEST"));
+    }
+}
+
+#[test]
+fn a_replica_that_is_silent_delays_it_only_for_a_while() {
+    let mut d = replica_set();
+    let client = d.sent(0, "PING");
+    d.world.pause(d.machines[2]);
+    say(&client, "SORT l STORE d");
+    d.world.run_for(Span::millis(200));
+    assert_eq!(d.count(0, "long_writes"), 0);
+    d.world.run_for(Span::secs(5));
+    assert_eq!(replies(&client), ["PONG", &format!(":{LEN}")]);
+    d.world.resume(d.machines[2]);
+    d.world.run_for(Span::secs(5));
+    assert_eq!(d.ask(2, "DEBUG DIGEST"), d.ask(0, "DEBUG DIGEST"));
+}
+
+#[test]
+fn a_promoted_replica_drops_the_result_that_its_primary_has_announced() {
+    let mut d = replica_set();
+    let client = d.sent(0, "PING");
+    d.world.pause(d.machines[2]);
+    say(&client, "SORT l STORE d");
+    d.world.run_for(Span::millis(100));
+    d.world.kill(d.machines[0]);
+    d.world.resume(d.machines[2]);
+    d.world.run_for(Span::secs(5));
+    let primary = if d.info(1, "role") == "master" { 1 } else { 2 };
+    assert_eq!(d.ask_all(primary, &["RPUSH l 1", "EXISTS d"]), ":0");
+    assert_eq!(d.ask(primary, "SORT l STORE d"), format!(":{}", LEN + 1));
+    assert_eq!(d.count(primary, "long_writes"), 1);
+    assert_eq!(d.ask(1, "DEBUG DIGEST"), d.ask(2, "DEBUG DIGEST"));
+}
+
+#[test]
+fn a_huge_value_reaches_the_replica_and_the_aof() {
+    let mut d = Deployment::with_aof(1, 2);
+    d.attach(1, 0);
+    let value = Vec::from_iter((0..17 << 20).map(|index: usize| (index % 251) as u8));
+    assert_eq!(d.ask_words(0, &[b"SET", b"a", &value, b"EX", b"999"]), "OK");
+    assert_eq!(d.ask_words(0, &[b"RPUSH", b"b", b"first", &value, b"last"]), ":3");
+    d.world.run_for(Span::secs(2));
+    let digest = d.ask(0, "DEBUG DIGEST");
+    assert_eq!(d.ask(1, "DEBUG DIGEST"), digest);
+    for server in [1, 0] {
+        d.restart(server);
+        d.wait(server, "loading", "0");
+        assert_eq!(d.ask(server, "DEBUG DIGEST"), digest);
+    }
+}
