@@ -397,6 +397,8 @@ impl Election {
                 (Motive::PrimaryFailed, Role::Replica { primary: failed, .. }) => {
                     primary.identity.name() == failed && !is_reelected
                 }
+                // A Sentinel may still be replacing the primary before this one.
+                (Motive::Requested, _) if !facts.is_clustered => !is_reelected,
                 (Motive::PrimarySick, _) => self.succeeds == Some(record.term),
                 (motive, _) => matches!(motive, Motive::Requested | Motive::Takeover { .. }),
             };

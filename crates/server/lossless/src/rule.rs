@@ -42,7 +42,7 @@ pub enum Rule {
     Grace,
     /// If writes need a replica, the replica with the most data stands first.
     Furthest,
-    /// A failure does not justify deposing a primary that has been elected again since.
+    /// A failure does not justify deposing a primary that has been elected since.
     Reelected,
     /// A copy that comes from files is not elected while another copy has or may have more.
     Compare,

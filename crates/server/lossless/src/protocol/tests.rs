@@ -75,14 +75,16 @@ fn an_empty_shard_is_not_taken_from_a_successor() {
 fn a_primary_that_has_been_elected_again_is_not_deposed_for_its_earlier_failure() {
     let (old, new) = (record("1.1 1", "1@h:1,2@h:2"), record("2.1 1", "1@h:1,2@h:2"));
     let identity = Identity::new(Address::parse("h:2").unwrap(), None).unwrap();
-    for (data, rule, deposes) in
-        [(&old, None, false), (&new, None, true), (&old, Some(Rule::Reelected), true)]
+    let cases = [(&old, None, false), (&new, None, true), (&old, Some(Rule::Reelected), true)];
+    let motives = [Motive::PrimaryFailed, Motive::Requested];
+    for (motive, (data, rule, deposes)) in
+        motives.into_iter().flat_map(|motive| cases.map(|case| (motive, case)))
     {
         REMOVED.set(rule);
         let data_term = Some(DataTerm::of(data));
         let facts = Facts { data_term, ..Facts::idle(&identity, CopyId(2), REPLICA, 0) };
         let mut protocol = Protocol::new(Some(old.clone()), Vec::new(), 1);
-        protocol.stand(Motive::PrimaryFailed, Instant(1));
+        protocol.stand(motive, Instant(1));
         protocol.advance(&facts, Instant(1));
         (1..=3).for_each(|witness| answer(&mut protocol, witness, new.clone()));
         protocol.advance(&facts, Instant(1));
