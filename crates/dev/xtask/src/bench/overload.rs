@@ -50,7 +50,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                 eprintln!("measuring {name}");
                 let target = Target { port: *port, elements: options.shape.keys };
                 let result = setup.measure(workload, target);
-                let is_met = |own: &Measurement| own.waits.longest_ms() <= workload.target_ms;
+                let is_met = |Measurement { waits, .. }: &Measurement| {
+                    waits.read_ms <= workload.target_ms
+                        && (workload.delays_writes || waits.write_ms <= workload.target_ms)
+                };
                 if entry != "valkey" && !result.as_ref().is_ok_and(is_met) {
                     missed.push(name.clone());
                 }

@@ -18,6 +18,8 @@ const SMALL_BYTES: usize = 128 << 10;
 const FRAMING_BYTES: usize = 8;
 /// What SORT needs for each element, in addition to its bytes.
 const SORT_ELEMENT_BYTES: usize = 24;
+/// What a member of a computed sorted set needs until it is stored or sent.
+const SCORED_ELEMENT_BYTES: usize = 48;
 /// LCS computes this many cells of its table in the time that other commands take for an element.
 const CELLS_PER_ELEMENT: usize = 16;
 /// BITOP combines this many bytes in that time.
@@ -94,6 +96,11 @@ impl Cost {
     fn stored(self) -> Self {
         Cost { reply_bytes: 0, uncertain_bytes: 0, method: Method::FrozenWrite, ..self }
     }
+
+    /// The same if the key shares nothing with the inputs, and takes as much as the reply would.
+    fn copied(self) -> Self {
+        Cost { work_bytes: self.work_bytes + self.reply_bytes, ..self.stored() }
+    }
 }
 
 /// Returns `None` for a request that is quick or invalid.
@@ -111,7 +118,8 @@ pub fn estimator(id: CommandId) -> Option<Estimator> {
         Id::Xrange => |data, request| stream_range(data, request, false),
         Id::Xrevrange => |data, request| stream_range(data, request, true),
         Id::Srandmember | Id::Hrandfield | Id::Zrandmember => sample,
-        Id::Sunion | Id::Zunion => union,
+        Id::Sunion => union,
+        Id::Zunion => scored_union,
         Id::Sunioncard => |data, request| Some(union(data, request)?.counted()),
         Id::Sinter | Id::Zinter => intersection,
         Id::Sintercard | Id::Zintercard => {
@@ -138,7 +146,8 @@ pub fn estimator(id: CommandId) -> Option<Estimator> {
         Id::Sdiffstore | Id::Zdiffstore => {
             |data, request| Some(difference(data, request)?.stored())
         }
-        Id::Sunionstore | Id::Zunionstore => |data, request| Some(union(data, request)?.stored()),
+        Id::Sunionstore => |data, request| Some(union(data, request)?.stored()),
+        Id::Zunionstore => |data, request| Some(scored_union(data, request)?.copied()),
         _ => return None,
     })
 }
@@ -273,7 +282,7 @@ fn stored_range(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
     let source = large_key_at(data, request, 2)?;
     let len = zset::range_len(CommandId::Zrangestore, request, ZsetRef::of(source)?)?;
     let cost = Size::of(source).of_part(len);
-    Some(Cost { work_bytes: cost.reply_bytes, ..cost }.stored())
+    Some(Cost { work_bytes: cost.reply_bytes + len * SCORED_ELEMENT_BYTES, ..cost }.copied())
 }
 
 fn removed_range(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
@@ -348,7 +357,13 @@ fn sample(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
 fn union(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
     let largest = sizes(data, request).max_by_key(|size| size.bytes)?;
     let elements = sizes(data, request).map(|size| size.len).sum();
-    Some(Cost { elements, work_bytes: largest.bytes, ..largest.of_part(largest.len) })
+    Some(Cost { elements, ..largest.of_part(largest.len) })
+}
+
+fn scored_union(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let largest = sizes(data, request).max_by_key(|size| size.bytes)?;
+    let work_bytes = largest.bytes + largest.len * SCORED_ELEMENT_BYTES;
+    Some(Cost { work_bytes, ..union(data, request)? })
 }
 
 fn intersection(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {

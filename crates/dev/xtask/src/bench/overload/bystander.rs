@@ -15,12 +15,6 @@ pub(super) struct Waits {
     pub(super) write_ms: f64,
 }
 
-impl Waits {
-    pub(super) fn longest_ms(&self) -> f64 {
-        self.read_ms.max(self.write_ms)
-    }
-}
-
 /// Sends GET and INCR, each on its own connection, while `action` runs.
 pub(super) fn during<T>(port: u16, action: impl FnOnce() -> Result<T>) -> Result<(Waits, T)> {
     let is_over = &AtomicBool::new(false);

@@ -31,6 +31,8 @@ pub(super) struct Workload {
     pub(super) name: &'static str,
     /// The longest wait that the other clients should have.
     pub(super) target_ms: f64,
+    /// The other writers have to wait until the workload's write has been replicated.
+    pub(super) delays_writes: bool,
     /// Valkey serves the other clients too, at the latest after the workload.
     pub(super) has_control: bool,
     /// Runs once for each setup.
@@ -42,7 +44,15 @@ pub(super) struct Workload {
 
 impl Workload {
     const fn new(name: &'static str, prepare: Step, run: Step) -> Self {
-        Workload { name, target_ms: 25.0, has_control: true, prepare, reset: nothing, run }
+        Workload {
+            name,
+            target_ms: 25.0,
+            delays_writes: false,
+            has_control: true,
+            prepare,
+            reset: nothing,
+            run,
+        }
     }
 
     const fn storing(name: &'static str, prepare: Step, run: Step) -> Self {
@@ -55,18 +65,22 @@ impl Workload {
     }
 }
 
-pub(super) const WORKLOADS: [Workload; 16] = [
+pub(super) const WORKLOADS: [Workload; 18] = [
     Workload::new("keys", add_keys, |target| target.call("KEYS *")),
     Workload::new("lrange", add_list, |target| target.call("LRANGE {big} 0 -1")),
     Workload::new("hgetall", add_hash, |target| target.call("HGETALL {big}")),
     Workload::new("zrange", add_sorted_set, |target| target.call("ZRANGE {big} 0 -1")),
     Workload::new("sinter", add_set, |target| target.call("SINTER {big} {big}")),
+    Workload::new("xrange", add_stream, |target| target.call("XRANGE {big} - +")),
     Workload::new("sort", add_list, |target| target.call("SORT {big}")),
     Workload::storing("sunionstore", add_set, |target| {
         target.call("SUNIONSTORE {big}result {big}")
     }),
+    Workload::storing("zunionstore", add_sorted_set, |target| {
+        target.call("ZUNIONSTORE {big}result 1 {big}")
+    }),
     Workload::storing("sort-store", add_list, |target| target.call("SORT {big} STORE {big}result")),
-    Workload::new("large-value", nothing, set_large_value),
+    Workload { delays_writes: true, ..Workload::new("large-value", nothing, set_large_value) },
     Workload::new("pipeline-1", nothing, |target| pipeline(target, 1)),
     Workload::new("pipeline-500", nothing, |target| pipeline(target, 500)),
     Workload::new("unread-replies", add_short_list, ask_without_reading),
@@ -133,6 +147,15 @@ fn add_set(target: Target) -> Result<()> {
 
 fn add_sorted_set(target: Target) -> Result<()> {
     target.add("ZADD {big}", |number| format!("{number} member:{number}"))
+}
+
+fn add_stream(target: Target) -> Result<()> {
+    let mut connection = target.connect()?;
+    let batch = ["XADD {big} * field value"; CHUNK as usize];
+    (0..target.elements / CHUNK).try_for_each(|_| {
+        connection.send(&batch)?;
+        skip_replies(&mut connection, batch.len())
+    })
 }
 
 /// A list of 1 MB.

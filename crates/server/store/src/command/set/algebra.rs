@@ -221,7 +221,9 @@ impl<'a> Inputs<'a> {
         match operation {
             Operation::Union => {
                 let largest = self.take_largest_map().map(SetRef::Map);
-                largest.into_iter().for_each(|set| filter(set, &mut |_| true));
+                if let Some(largest) = largest {
+                    filter(largest, &mut |_| true);
+                }
                 let mut seen = Map::default();
                 for set in self.sets.into_iter().flatten() {
                     filter(set, &mut |member| {
