@@ -82,3 +82,33 @@ fn a_client_that_sends_and_leaves_during_a_script_loses_no_request() {
     killer.ok("SCRIPT KILL");
     assert_eq!(leaving.replies(2), ["+OK", ":2"]);
 }
+
+#[test]
+fn a_client_that_sends_a_long_pop_and_leaves_loses_no_request() {
+    let monitored = Monitored::with(&[]);
+    let mut client = monitored.server.client();
+    client.call(&["EVAL", "for i = 1, 200000 do redis.call('rpush', 'l', i) end", "0"]);
+    let replies = client.exchange(&requests(["LPOP l 199990", "LLEN l"]));
+    assert!(replies.contains(":10"));
+    assert_eq!(monitored.server.client().number("long_writes"), 1);
+}
+
+#[test]
+fn the_replica_of_a_cluster_computes_a_long_write_with_numbered_keys() {
+    let deployment = Deployment::start(3, "deployment-replicas 2\ncluster-enabled yes");
+    let mut client = connect(deployment.proxy(deployment.primary() + 1));
+    // A replica on a busy host may be late for one write, but not for all.
+    retry("a replica has installed a result", TIMEOUT, || {
+        client.call(&[
+            "EVAL",
+            "for i = 1, 60000 do redis.call('zadd', KEYS[1], i, i) end",
+            "1",
+            "z",
+        ]);
+        client.line("ZMPOP 1 z MIN COUNT 59990");
+        assert_eq!(client.line("ZCARD z"), ":10");
+        let replica = &deployment.servers[(deployment.primary() + 1) % 3];
+        ensure!(connect(replica.port).number("long_writes") > 0);
+        Ok(())
+    });
+}

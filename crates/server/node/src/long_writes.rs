@@ -29,6 +29,8 @@ pub(crate) struct LongWrite {
     deadline: Option<Instant>,
     /// The stopwatch when it began, and then the ticks that it has taken.
     pub(crate) ticks: u64,
+    /// The memory that it is expected to need. No key is evicted for it.
+    pub(crate) bytes: u64,
     /// The replication offset after its note, if the replicas have been told to compute it too.
     pub(crate) note_end: Option<u64>,
     /// Whether it has begun with a client's request, and not with the note of a primary.
@@ -56,6 +58,7 @@ impl LongWrite {
             began: now,
             deadline: None,
             ticks: out.ticks(),
+            bytes: 0,
             note_end: None,
             is_own: request.is_some(),
             request,
@@ -103,6 +106,16 @@ impl LongWrites {
     /// Whether this node is a replica that does not have the expected write's result yet.
     pub(crate) fn is_computing_for_primary(&self) -> bool {
         self.current.as_ref().is_some_and(|write| !write.is_own && write.result.is_none())
+    }
+
+    /// The memory that the current write is expected to need.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.current.as_ref().map_or(0, |write| write.bytes)
+    }
+
+    /// Whether the other thread is still computing a result that is no longer wanted.
+    pub(crate) fn has_abandoned_job(&self) -> bool {
+        !self.abandoned.is_empty()
     }
 
     pub(crate) fn begin(&mut self, write: LongWrite) {

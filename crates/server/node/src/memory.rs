@@ -78,7 +78,7 @@ pub(crate) struct MemoryUsers<'n> {
     pub(crate) aof_buffer: u64,
     /// Bytes that wait to be sent on the cluster bus.
     pub(crate) cluster_links: u64,
-    /// Bytes that a long read is expected to take for its reply.
+    /// Bytes that the long requests are expected to take while they run.
     pub(crate) long_read: u64,
     /// The link of an outgoing slot migration.
     pub(crate) export_link: Option<&'n ExportLink>,

@@ -570,6 +570,7 @@ impl Node {
 
     /// Runs the periodic tasks, every 100 ms.
     pub(crate) fn cron(&mut self, now: Now, out: &mut Out) {
+        debug_assert!(self.scripting.paused().is_none(), "no snapshot may start during a script");
         self.next_cron = now.mono + CRON_PERIOD;
         self.check_save_points(now, out);
         self.check_aof_size(now, out);

@@ -32,6 +32,7 @@ pub(crate) struct FrozenRequest {
     access: AccessClock,
     expired: Expired,
     thresholds: Thresholds,
+    pub(crate) counters: Counters,
 }
 
 /// A read with everything that its handler needs.
@@ -53,7 +54,10 @@ impl FrozenRequest {
         request: &Request<'_>,
         protocol: Protocol,
     ) -> Self {
+        let mut counters = data.counters.clone();
+        counters.reset();
         FrozenRequest {
+            counters,
             handler,
             args: request.args.iter().map(|arg| arg.to_vec()).collect(),
             hash: request.hash,
@@ -76,7 +80,6 @@ impl FrozenRequest {
     pub(crate) fn run(
         &mut self,
         effects: &mut Effects,
-        counters: &mut Counters,
         expected_len: usize,
     ) -> (Vec<u8>, Vec<Splice>) {
         let args: Vec<&[u8]> = self.args.iter().map(Vec::as_slice).collect();
@@ -90,7 +93,7 @@ impl FrozenRequest {
                 access: self.access,
                 expired: self.expired,
                 effects,
-                counters,
+                counters: &mut self.counters,
                 thresholds: &self.thresholds,
             },
             reply: Reply::new(&mut bytes, self.protocol),
@@ -122,8 +125,7 @@ impl FrozenRead {
 
     /// Runs the handler, and releases the keys.
     pub fn run(mut self, expected_len: usize) -> SplicedReply {
-        let (effects, counters) = (&mut Effects::default(), &mut Counters::default());
-        let (bytes, splices) = self.0.run(effects, counters, expected_len);
+        let (bytes, splices) = self.0.run(&mut Effects::default(), expected_len);
         SplicedReply::of(bytes, splices)
     }
 }

@@ -3,7 +3,7 @@
 //! The command's usual handler runs on frozen copies of its keys. The result is valid as long as
 //! nothing has changed those keys, which WATCH's counters show.
 
-use crate::command::{Context, Counters, Data, Expired, Handler, Request, is_expired};
+use crate::command::{Context, Data, Expired, Handler, Request, is_expired};
 use crate::effects::Effects;
 use crate::events::EventClasses;
 use crate::frozen_read::{FrozenRequest, SplicedReply};
@@ -24,7 +24,6 @@ pub struct FrozenWrite {
     request: FrozenRequest,
     keys: Vec<Vec<u8>>,
     effects: Effects,
-    counters: Counters,
 }
 
 /// The keys after the handler has run, with its reply and its effects.
@@ -62,14 +61,12 @@ impl FrozenWrite {
         // A replica may connect meanwhile, or a client begin to wait for one of the keys.
         effects.record(true);
         effects.set_event_classes(EventClasses::ALL.and(EventClasses::SILENT));
-        let mut counters = data.counters.clone();
-        counters.reset();
-        (FrozenWrite { request: frozen, keys, effects, counters }, inputs)
+        (FrozenWrite { request: frozen, keys, effects }, inputs)
     }
 
     /// Runs the handler.
     pub fn run(mut self) -> ComputedWrite {
-        let (bytes, splices) = self.request.run(&mut self.effects, &mut self.counters, 0);
+        let (bytes, splices) = self.request.run(&mut self.effects, 0);
         ComputedWrite { write: self, reply: SplicedReply::of(bytes, splices) }
     }
 }
@@ -123,8 +120,8 @@ impl ComputedWrite {
             }
         }
         data.effects.append(&mut write.effects, inputs.db);
-        data.counters.hits += write.counters.hits;
-        data.counters.misses += write.counters.misses;
+        data.counters.hits += write.request.counters.hits;
+        data.counters.misses += write.request.counters.misses;
         cx.reply.raw(&self.reply.head);
         let at = cx.reply.position();
         cx.splices.extend(self.reply.parts.drain(..).map(|part| Splice { at, ..part }));

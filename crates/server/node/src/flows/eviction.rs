@@ -160,7 +160,9 @@ impl Node {
             scripting: &self.scripting,
             aof_buffer: self.files.aof().buffered() as u64,
             cluster_links: self.clustering.as_ref().map_or(0, |cluster| cluster.bus_memory()),
-            long_read: self.long_reads.running_bytes() + self.data.keyspace.listing_bytes(),
+            long_read: self.long_reads.running_bytes()
+                + self.long_writes.bytes()
+                + self.data.keyspace.listing_bytes(),
             export_link: self.slot_export.as_ref().and_then(|export| export.link()),
         }
     }

@@ -11,7 +11,7 @@ use crate::stream_note::StreamNote;
 use machine::{AnyMessage, Now, Out, Ticket};
 use replication::ReplicaState;
 use session::{Awaited, Session};
-use store::command::{Expired, Handler, Request};
+use store::command::{Cost, Expired, Handler, Request};
 use store::frozen_write::FrozenWrite;
 use store::keyspace::DbSlot;
 use wire::command::{self, Command};
@@ -26,6 +26,7 @@ impl Node {
     pub(crate) fn begin_long_write(
         &mut self,
         (spec, handler): (&'static Command, Handler),
+        cost: Cost,
         session: &mut Session,
         call: &Call<'_>,
         cx: &mut RequestContext<'_>,
@@ -42,6 +43,7 @@ impl Node {
         self.commit(db, &[], &[]);
         let mut write =
             LongWrite::start(frozen, (spec, db, args), Some(request), cx.now.mono, cx.out);
+        write.bytes = cost.bytes();
         if self.is_member() {
             let db = db.to_string();
             let mut words = Vec::new();
@@ -133,6 +135,10 @@ impl Node {
             return;
         }
         self.end_long_write(out);
+        if self.long_writes.has_abandoned_job() {
+            // This replica lags, and gets each command before it could have the result.
+            return;
+        }
         let Ok(Some((request, _))) = value::decode(note) else { return };
         let words = Vec::from_iter(request.items().iter().filter_map(Value::as_bytes));
         if let [db, args @ ..] = &words[..]
@@ -140,8 +146,9 @@ impl Node {
             && let Some(spec) = args.first().and_then(|name| command::lookup(name))
             && let Some(handler) = self.specs[spec.id as usize].handler
             && spec.accepts(args.len())
+            && let Some(first) = command::key_positions(spec, args).first()
         {
-            let (db, key) = (db as u32, args[usize::from(spec.first_key)]);
+            let (db, key) = (db as u32, args[first.index]);
             let request = Request { args, hash: self.data.keyspace.hash(key), bodies: &[] };
             let (db_slot, stamp) = (self.data.db_slot(db, key), self.config.stamp(now));
             let mut data = self.data.at(db_slot, now, stamp, &self.config.memory.thresholds);

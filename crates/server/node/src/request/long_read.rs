@@ -78,7 +78,7 @@ impl Node {
                 && argument_bytes <= MAX_LONG_WRITE_ARGUMENT_BYTES
                 && self.role.is_primary();
             if is_long {
-                self.begin_long_write((spec, handler), session, call, cx);
+                self.begin_long_write((spec, handler), cost, session, call, cx);
             }
             return is_long;
         }
@@ -171,7 +171,9 @@ impl Node {
 
     /// The memory that a further reply may take, if the server knows its limit.
     fn free_memory(&self, out: &Out) -> Option<u64> {
-        let reserved = self.long_reads.running_bytes() + self.long_reads.queued_bytes();
+        let reserved = self.long_reads.running_bytes()
+            + self.long_reads.queued_bytes()
+            + self.long_writes.bytes();
         let used = Memory::used(&self.data.keyspace, out) + reserved;
         Some(self.memory_ceiling()?.saturating_sub(used))
     }

@@ -185,8 +185,8 @@ impl Node {
     }
 
     /// Keeps a request that Redis would not have delayed. The end of the client's input waits too,
-    /// so that a client that sends and leaves loses no request. But a consumer that has left must
-    /// not take an element, and a blocked one must be seen to leave.
+    /// so that a client that sends and leaves loses no request. But a blocked client must be seen
+    /// to leave, and a consumer that has left while it was paced must not take an element.
     pub(crate) fn keep_before_end(
         &self,
         spec: &'static Command,
@@ -195,7 +195,9 @@ impl Node {
         awaited: Awaited,
         out: &mut Out,
     ) -> DelayedRequest {
-        if QueueEffect::of(spec) != QueueEffect::Consumes && !spec.flags.has(flag::BLOCKING) {
+        let is_paced_pop =
+            matches!(awaited, Awaited::UserLimit) && QueueEffect::of(spec) == QueueEffect::Consumes;
+        if !is_paced_pop && !spec.flags.has(flag::BLOCKING) {
             out.act(Action::PauseReads { conn: session.conn });
         }
         self.keep(spec, session, call, awaited)

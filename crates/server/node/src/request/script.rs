@@ -224,7 +224,7 @@ impl Node {
         }
     }
 
-    /// Resumes the yielded script, if any. Returns whether it has yielded again.
+    /// Resumes the yielded script, if any. Returns whether it or the next one has yielded.
     pub(crate) fn advance_script(&mut self, now: Now, out: &mut Out) -> bool {
         let Some(mut run) = self.scripting.take_paused() else { return false };
         let engine = self.scripting.take_engine(run.callee.function);
@@ -284,7 +284,7 @@ impl Node {
             return true;
         }
         self.after_script(run.began, now, out);
-        false
+        self.scripting.paused().is_some()
     }
 
     /// Completes the request of a script that had yielded, whose reply begins at `start`.
@@ -355,10 +355,11 @@ impl Node {
         // Another script may be waiting, and must not delay this work for ever.
         self.start_sync(now, out);
         self.advance_key_listing(1, now, out);
-        self.advance_long_write(now, out);
         if now.mono.since(began.mono) >= CRON_PERIOD && !self.switches.no_cron {
             self.cron(now, out);
         }
+        // This comes last, because a request that has waited for the write may be a script.
+        self.advance_long_write(now, out);
     }
 
     /// Stores a script that has yielded again.

@@ -125,6 +125,16 @@ fn its_reply_can_be_skipped_and_a_monitor_sees_it_once() {
 }
 
 #[test]
+fn the_rules_of_its_user_apply_on_the_other_thread() {
+    let mut d = with_set();
+    d.ask(0, "ACL SETUSER own on nopass ~s ~d +@all");
+    d.ask(0, "AUTH own any");
+    for command in ["SORT s GET #", "SORT s GET # STORE d"] {
+        assert!(d.ask(0, command).starts_with("-ERR GET option of SORT denied"), "{command}");
+    }
+}
+
+#[test]
 fn a_demoted_primary_installs_nothing() {
     let mut d = with_set();
     let [stored, _] = at_once(&mut d, ["SINTERSTORE d s s", "REPLICAOF 10.9.9.9 6379"]);

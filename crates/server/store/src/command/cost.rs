@@ -16,8 +16,8 @@ use wire::number::{parse_i64, parse_usize};
 const SMALL_BYTES: usize = 128 << 10;
 /// What an element takes in a reply in addition to its size in memory.
 const FRAMING_BYTES: usize = 8;
-/// What SORT needs for each element, in addition to its bytes.
-const SORT_ELEMENT_BYTES: usize = 24;
+/// What SORT needs for each element, in addition to its size in a reply.
+const SORT_ELEMENT_BYTES: usize = 16;
 /// What a member of a computed sorted set needs until it is stored or sent.
 const SCORED_ELEMENT_BYTES: usize = 48;
 /// LCS computes this many cells of its table in the time that other commands take for an element.
@@ -378,12 +378,10 @@ fn difference(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
 
 fn sorted(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
     let size = Size::of(large_key(data, request)?);
-    let work_bytes = size.bytes + size.len * SORT_ELEMENT_BYTES;
-    let cost = Cost { work_bytes, ..size.of_part(size.len) };
-    Some(match sort::method(request)? {
-        Method::FrozenRead => cost,
-        method => Cost { method, ..cost.stored() },
-    })
+    let (method, most) = sort::method(request)?;
+    let cost = size.of_part(size.len.min(most));
+    let cost = Cost { work_bytes: cost.reply_bytes + cost.elements * SORT_ELEMENT_BYTES, ..cost };
+    Some(if method == Method::FrozenRead { cost } else { Cost { method, ..cost.stored() } })
 }
 
 fn listing(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {

@@ -1,7 +1,6 @@
 //! SORT and SORT_RO.
 
 use super::args::{is, text};
-use super::cost::SMALL_COUNT;
 use super::{Args, Context, Data, Handler, Method, Request, finish, list, reply_string};
 use crate::events::Event;
 use crate::hash::HashRef;
@@ -57,20 +56,16 @@ fn sort(cx: &mut Context<'_>, request: &Request<'_>, may_store: bool) -> Result<
     Ok(())
 }
 
-/// How a valid request can run if its key is large. Returns `None` if it sorts nothing, and has a
-/// short reply.
-pub(super) fn method(request: &Request<'_>) -> Option<Method> {
+/// How a valid request can run if its key is large, and how many elements it visits at most.
+pub(super) fn method(request: &Request<'_>) -> Option<(Method, usize)> {
     let options = SortOptions::parse(&request.args[2..], true, None, false).ok()?;
-    match options.store {
-        _ if matches!(options.by, By::Nothing)
-            && (0..=SMALL_COUNT as i64).contains(&options.limit.1) =>
-        {
-            None
-        }
-        _ if options.reads_other_keys() => Some(Method::Inline),
-        Some(_) => Some(Method::FrozenWrite),
-        None => Some(Method::FrozenRead),
-    }
+    let count = usize::try_from(options.limit.1).ok().filter(|_| matches!(options.by, By::Nothing));
+    let method = match options.store {
+        _ if options.reads_other_keys() => Method::Inline,
+        Some(_) => Method::FrozenWrite,
+        None => Method::FrozenRead,
+    };
+    Some((method, count.unwrap_or(usize::MAX)))
 }
 
 /// The options of SORT.

@@ -488,8 +488,9 @@ fn growing_keys_are_named_if_they_will_fill_the_memory() {
         let info = format!("{memory}\nmaxmemory_policy:{policy}\nkeys_growth_bytes:{growth}");
         good_cluster().info("b:1", &format!("{info}\n{prefix}"))
     };
-    let warning = "warning memory-growth: b:1 will reach maxmemory in about 58 min. These keys are \
-                   growing: jobs:* (2.0 MB, +1.0 MB a minute).";
+    let warning = "warning memory-growth: b:1 will reach maxmemory in about 58 min, at the rate of \
+                   the last 1 min. These keys have grown: jobs:* (2.0 MB, +1.0 MB a minute).";
+    expect(&with("noeviction", 1 << 20).info("b:1", "keys_growth_seconds:30"), "a:1", &[]);
     expect(&with("noeviction", 1 << 20), "a:1", &[warning]);
     expect(&with("noeviction", 1 << 10), "a:1", &[]);
     expect(&with("noeviction", 0), "a:1", &[]);
