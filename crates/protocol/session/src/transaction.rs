@@ -94,6 +94,8 @@ pub struct Queue {
     pub demands: u32,
     /// A request was rejected, so EXEC will fail.
     pub aborted: bool,
+    /// The cost of a request depends on the size of its keys.
+    pub may_be_long: bool,
     /// The database of the last queued SELECT.
     pub db: Option<u32>,
 }

@@ -147,6 +147,11 @@ impl LongReads {
         self.queued_listings.push_back(request);
     }
 
+    /// Whether this client's KEYS command is the last in the queue.
+    pub(crate) fn is_last_queued(&self, conn: ConnId) -> bool {
+        self.queued_listings.back().is_some_and(|request| request.conn == conn)
+    }
+
     /// Takes the next KEYS command, if it can run.
     #[inline]
     pub(crate) fn next_listing(&mut self) -> Option<DelayedRequest> {

@@ -2,13 +2,14 @@
 //!
 //! The client's request runs twice. The first run freezes the keys and starts the computation. The
 //! second passes all admission checks again, and installs the result. If a key has changed
-//! meanwhile, it runs the handler instead. See docs/internals/long-requests.md.
+//! meanwhile, it runs the handler instead. For the long read or write of a transaction, that
+//! request is the EXEC. See docs/internals/long-requests.md.
 
 use crate::delayed_request::DelayedRequest;
 use machine::{AnyMessage, ConnId, Instant, Job, Out, Span, Ticket};
 use session::Session;
 use std::collections::VecDeque;
-use store::command::Context;
+use store::command::{Context, Cost};
 use store::frozen_write::{ComputedWrite, FrozenWrite, WriteInputs};
 use wire::command::{self, Command, CommandId, flag};
 
@@ -30,7 +31,7 @@ pub(crate) struct LongWrite {
     /// The stopwatch when it began, and then the ticks that it has taken.
     pub(crate) ticks: u64,
     /// The memory that it is expected to need. No key is evicted for it.
-    pub(crate) bytes: u64,
+    bytes: u64,
     /// The replication offset after its note, if the replicas have been told to compute it too.
     pub(crate) note_end: Option<u64>,
     /// Whether it has begun with a client's request, and not with the note of a primary.
@@ -40,25 +41,27 @@ pub(crate) struct LongWrite {
 }
 
 impl LongWrite {
-    /// Starts the computation.
+    /// Starts the computation. On a primary it has a client's request, and an estimate.
     pub(crate) fn start(
         (frozen, inputs): (FrozenWrite, WriteInputs),
         (spec, db, args): (&Command, u32, &[&[u8]]),
-        request: Option<DelayedRequest>,
+        own: Option<(DelayedRequest, Cost)>,
         now: Instant,
         out: &mut Out,
     ) -> Self {
+        let (request, cost) = own.unzip();
+        let reply_bytes = cost.map_or(0, Cost::buffer_bytes);
         LongWrite {
             command: spec.id,
             args: args[1..].iter().map(|arg| arg.to_vec()).collect(),
             db,
             inputs,
-            ticket: out.offload_job(Job::new(move |_| Box::new(frozen.run())).awaited()),
+            ticket: out.offload_job(Job::new(move |_| Box::new(frozen.run(reply_bytes))).awaited()),
             result: None,
             began: now,
             deadline: None,
             ticks: out.ticks(),
-            bytes: 0,
+            bytes: cost.map_or(0, Cost::bytes),
             note_end: None,
             is_own: request.is_some(),
             request,
@@ -68,6 +71,10 @@ impl LongWrite {
     /// Whether the result has waited long enough for the replicas.
     pub(crate) fn is_overdue(&self, now: Instant) -> bool {
         self.deadline.is_some_and(|deadline| deadline <= now)
+    }
+
+    fn is_same(&self, spec: &Command, args: &[&[u8]]) -> bool {
+        self.command == spec.id && self.args.iter().eq(&args[1..])
     }
 
     fn conflicts(&self, spec: &Command, db: u32, args: &[&[u8]]) -> bool {
@@ -167,12 +174,18 @@ impl LongWrites {
         self.is_resuming
     }
 
+    /// Whether that second run has reached the command that was computed.
+    #[inline]
+    pub(crate) fn is_resuming_at(&self, spec: &Command, args: &[&[u8]]) -> bool {
+        self.is_resuming && self.current.as_ref().is_some_and(|write| write.is_same(spec, args))
+    }
+
     /// Installs the result if it is that of this request, and is still valid.
     pub(crate) fn install(&mut self, spec: &Command, args: &[&[u8]], cx: &mut Context<'_>) -> bool {
         self.is_resuming = false;
         let Some(write) = &mut self.current else { return false };
+        let is_same = write.is_same(spec, args);
         let Some(result) = &mut write.result else { return false };
-        let is_same = write.command == spec.id && write.args.iter().eq(&args[1..]);
         let is_installed = write.db == cx.data.db_slot.db()
             && (is_same || result.is_propagated_as(args))
             && result.install(&write.inputs, cx);

@@ -11,6 +11,7 @@ mod cost;
 mod decode;
 mod execute;
 mod long_read;
+mod long_transaction;
 mod muting;
 mod parsed;
 mod postponed;

@@ -40,6 +40,7 @@ pub use block::{Block, WakeCondition};
 pub use cost::{Cost, Estimator, Method, estimated_from, estimator};
 pub use hash::import_hash;
 pub use object::encoding_name;
+pub use scan_keys::key_listing;
 
 use crate::access::{AccessClock, LfuPolicy};
 use crate::effects::Effects;

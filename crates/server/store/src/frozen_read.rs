@@ -17,8 +17,9 @@ use wire::reply::{Protocol, Reply};
 
 /// The start of a reply that is copied to the client's buffer. The rest is shared.
 const HEAD_BYTES: usize = 16 << 10;
-/// The rest is divided into parts of this size, each of which is freed when it has been sent.
-pub(crate) const PART_BYTES: usize = 1 << 20;
+/// The rest is divided into parts of this size, each of which is freed when it has been sent. A
+/// full MiB and its reference counts would take the allocator's next size class.
+pub(crate) const PART_BYTES: usize = (1 << 20) - (4 << 10);
 
 /// A request, with a keyspace that has only its keys.
 pub(crate) struct FrozenRequest {

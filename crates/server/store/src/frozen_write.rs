@@ -1,13 +1,16 @@
 //! A write whose result is computed on another thread, and then installed in one step.
 //!
 //! The command's usual handler runs on frozen copies of its keys. The result is valid as long as
-//! nothing has changed those keys, which WATCH's counters show.
+//! nothing has changed those keys, which WATCH's counters show. A long read in a transaction runs
+//! in the same way.
 
 use crate::command::{Context, Data, Expired, Handler, Request, is_expired};
 use crate::effects::Effects;
 use crate::events::EventClasses;
 use crate::frozen_read::{FrozenRequest, SplicedReply};
+use crate::hash::HashRef;
 use crate::keyspace::{DbSlot, Keyspace};
+use crate::table::EntryRef;
 use crate::value::EntryCopy;
 use machine::Splice;
 use wire::command::{Command, key_positions};
@@ -17,6 +20,7 @@ use wire::reply::Protocol;
 pub struct WriteInputs {
     db: u32,
     keys: Vec<(Vec<u8>, u64)>,
+    frozen_at: u64,
 }
 
 /// A write with everything that its handler needs.
@@ -49,7 +53,8 @@ impl FrozenWrite {
         keys.sort_unstable();
         keys.dedup();
         let mut frozen = FrozenRequest::new(data, handler, request, protocol);
-        let mut inputs = WriteInputs { db: data.db_slot.db(), keys: Vec::new() };
+        let mut inputs =
+            WriteInputs { db: data.db_slot.db(), keys: Vec::new(), frozen_at: data.now };
         for key in &keys {
             if let Some(entry) = data.peek(data.keyspace.hash(key), key) {
                 frozen.add(entry);
@@ -65,8 +70,8 @@ impl FrozenWrite {
     }
 
     /// Runs the handler.
-    pub fn run(mut self) -> ComputedWrite {
-        let (bytes, splices) = self.request.run(&mut self.effects, 0);
+    pub fn run(mut self, expected_len: usize) -> ComputedWrite {
+        let (bytes, splices) = self.request.run(&mut self.effects, expected_len);
         ComputedWrite { write: self, reply: SplicedReply::of(bytes, splices) }
     }
 }
@@ -77,11 +82,16 @@ impl WriteInputs {
         db == self.db && self.keys.binary_search_by(|(own, _)| own[..].cmp(key)).is_ok()
     }
 
-    /// Whether no key has changed or expired since the write was frozen.
+    /// Whether no key has changed, and no key or field has expired, since the write was frozen.
     pub fn are_unchanged(&self, keyspace: &Keyspace, now: u64, expired: Expired) -> bool {
+        let is_live = |entry: EntryRef<'_>| {
+            let fields = |at| HashRef::of(entry.view(), at).map(HashRef::live_len);
+            !is_expired(entry, now, expired)
+                && (expired == Expired::Ignore || fields(now) == fields(self.frozen_at))
+        };
         self.keys.iter().all(|(key, changes)| {
             keyspace.touched(self.db, key) == *changes
-                && keyspace.find(self.db, key).is_none_or(|entry| !is_expired(entry, now, expired))
+                && keyspace.find(self.db, key).is_none_or(is_live)
         })
     }
 

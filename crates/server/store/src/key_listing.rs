@@ -1,4 +1,5 @@
-//! The reply to KEYS, built in steps while other commands change the keyspace.
+//! The reply to KEYS, or to a SCAN of all keys, built in steps while other commands change the
+//! keyspace.
 //!
 //! It has the keys of the instant at which it began. The walk follows the order of the slots and
 //! hashes. A key that is about to change ahead of the walk is listed then, and skipped later.
@@ -33,12 +34,16 @@ pub struct KeyListing {
     changed: BTreeSet<(Position, Vec<u8>)>,
     changed_bytes: usize,
     found: FoundKeys,
+    /// Whether the reply begins with a cursor.
+    is_scan: bool,
 }
 
 /// Selects keys, and encodes them.
 struct FoundKeys {
     /// `None` matches every key.
     pattern: Option<Vec<u8>>,
+    /// The name of the only type to list.
+    kind: Option<Vec<u8>>,
     now: u64,
     expired: Expired,
     count: usize,
@@ -59,6 +64,7 @@ impl KeyListing {
             changed_bytes: 0,
             found: FoundKeys {
                 pattern,
+                kind: None,
                 now,
                 expired,
                 count: 0,
@@ -66,7 +72,15 @@ impl KeyListing {
                 parts_bytes: 0,
                 tail: vec![],
             },
+            is_scan: false,
         }
+    }
+
+    /// Makes it reply as a SCAN with this TYPE does at its end.
+    pub(crate) fn for_scan(mut self, kind: Option<&[u8]>) -> Self {
+        self.is_scan = true;
+        self.found.kind = kind.map(<[u8]>::to_vec);
+        self
     }
 
     /// Whether the walk has passed all keys.
@@ -128,7 +142,12 @@ impl KeyListing {
         let mut found = self.found;
         found.end_part();
         let mut head = Vec::new();
-        Reply::new(&mut head, Protocol::Resp2).array(found.count);
+        let mut reply = Reply::new(&mut head, Protocol::Resp2);
+        if self.is_scan {
+            reply.array(2);
+            reply.bulk(b"0");
+        }
+        reply.array(found.count);
         SplicedReply { head, parts: found.parts }
     }
 }
@@ -146,7 +165,9 @@ impl FoundKeys {
 
     #[inline]
     fn add(&mut self, entry: EntryRef<'_>) {
-        if is_expired(entry, self.now, self.expired) {
+        let is_other =
+            |kind: &Vec<u8>| !kind.eq_ignore_ascii_case(entry.view().kind().name().as_bytes());
+        if is_expired(entry, self.now, self.expired) || self.kind.as_ref().is_some_and(is_other) {
             return;
         }
         Reply::new(&mut self.tail, Protocol::Resp2).bulk(entry.key());

@@ -5,13 +5,14 @@ use crate::reading::CLIENT_NAME;
 use client::info::{Info, attribute, number};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use wire::percent;
 
 /// The connections with one user and client name, and their rates per second.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClientLoad {
-    /// The ACL user, as INFO encodes it.
+    /// The ACL user.
     pub user: String,
-    /// The name from CLIENT SETNAME, as INFO encodes it. It may be empty.
+    /// The name from CLIENT SETNAME. It may be empty.
     pub name: String,
     /// The open connections.
     pub connections: u64,
@@ -33,6 +34,12 @@ fn accounts(info: &Info) -> BTreeMap<(&str, &str), &str> {
         .collect()
 }
 
+/// Decodes a name, unless it is not text that a terminal can show.
+fn readable(encoded: &str) -> String {
+    let text = percent::decode(encoded.as_bytes()).and_then(|bytes| String::from_utf8(bytes).ok());
+    text.filter(|text| !text.contains(char::is_control)).unwrap_or_else(|| encoded.into())
+}
+
 /// The load between two readings of one process.
 pub(crate) fn between(earlier: &Info, later: &Info, elapsed: Duration) -> Vec<ClientLoad> {
     let earlier = accounts(earlier);
@@ -48,8 +55,8 @@ pub(crate) fn between(earlier: &Info, later: &Info, elapsed: Duration) -> Vec<Cl
                 / elapsed.as_secs_f64()
         };
         ClientLoad {
-            user: user.into(),
-            name: name.into(),
+            user: readable(user),
+            name: readable(name),
             connections: number(line, "connections"),
             commands: rate("calls"),
             busy_us: rate("usec"),
@@ -85,6 +92,12 @@ impl Deployment {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_is_decoded_unless_it_would_control_the_terminal() {
+        let names = ["%E7%94%A8%E6%88%B7", "job%3D7", "%1B[2J", "%FF"].map(readable);
+        assert_eq!(names, ["用户", "job=7", "%1B[2J", "%FF"]);
+    }
 
     #[test]
     fn an_account_is_known_by_its_user_and_name_and_not_by_its_number() {

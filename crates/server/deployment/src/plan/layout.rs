@@ -188,7 +188,12 @@ impl<'o> Layout<'o> {
 
     /// A sentence about keys that are not served.
     pub(super) fn outage(&self, seen: &Observation<'_>) -> Option<String> {
-        let text = match seen.members().find(|node| node.lossless.service.is_lost()) {
+        // During a failover, a server that is out of sync cannot tell that another will be elected.
+        let has_copy =
+            |shard| seen.members().any(|n| n.lossless.is_in_sync && n.lossless.shard == shard);
+        let is_lost =
+            |node: &Node<'_>| node.lossless.service.is_lost() && !has_copy(node.lossless.shard);
+        let text = match seen.members().find(is_lost) {
             Some(node) => format!(
                 "No in-sync copy of the shard of {node} is left among the running servers. Start \
                  any others, or run holdfast lossless recover"

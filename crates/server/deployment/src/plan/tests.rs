@@ -274,6 +274,12 @@ fn auto_takeover_needs_the_whole_in_sync_set_and_chooses_the_highest_offset() {
         .clone()
         .with(2, |report| report.directives.may_take_over = false)
         .expect("problem: No in-sync copy");
+    let electable = crashed.clone().with_all(|report| report.directives.may_take_over = false);
+    let electable = electable.with(2, |report| {
+        report.lossless.is_in_sync = true;
+        report.lossless.service = Service::default();
+    });
+    electable.expect("problem: No primary is serving");
     let renamed = crashed.clone().with_all(|report| report.replication.has_lost_files = true);
     renamed.expect("problem: h1:1 has not found its data files");
     crashed.silent(2, 3600).expect("problem: h2 is silent");

@@ -4,6 +4,7 @@
 //! each replica. So the primary announces the write in a note, and runs it only once the replicas
 //! have its result too. See docs/internals/long-requests.md.
 
+use crate::delayed_request::DelayedRequest;
 use crate::long_writes::LongWrite;
 use crate::node::Node;
 use crate::request::{Call, RequestContext};
@@ -11,7 +12,7 @@ use crate::stream_note::StreamNote;
 use machine::{AnyMessage, Now, Out, Ticket};
 use replication::ReplicaState;
 use session::{Awaited, Session};
-use store::command::{Cost, Expired, Handler, Request};
+use store::command::{Cost, Expired, Handler, Method, Request};
 use store::frozen_write::FrozenWrite;
 use store::keyspace::DbSlot;
 use wire::command::{self, Command};
@@ -22,16 +23,15 @@ use wire::value::{self, Value};
 
 /// The primary.
 impl Node {
-    /// Starts a client's long write, or makes it wait for the current one.
+    /// Starts the long command of a client's request, or makes the request wait for the current one.
     pub(crate) fn begin_long_write(
         &mut self,
-        (spec, handler): (&'static Command, Handler),
-        cost: Cost,
-        session: &mut Session,
+        request: DelayedRequest,
+        (spec, handler, cost): (&'static Command, Handler, Cost),
+        session: &Session,
         call: &Call<'_>,
         cx: &mut RequestContext<'_>,
     ) {
-        let request = self.keep_before_end(spec, session, call, Awaited::LongWrite, cx.out);
         if self.long_writes.current().is_some() {
             return self.long_writes.hold(request);
         }
@@ -41,10 +41,9 @@ impl Node {
         let frozen = FrozenWrite::new(&mut data, (spec, handler), &call.request, session.protocol);
         // The replicas have to delete the expired keys before they freeze the others.
         self.commit(db, &[], &[]);
-        let mut write =
-            LongWrite::start(frozen, (spec, db, args), Some(request), cx.now.mono, cx.out);
-        write.bytes = cost.bytes();
-        if self.is_member() {
+        let own = Some((request, cost));
+        let mut write = LongWrite::start(frozen, (spec, db, args), own, cx.now.mono, cx.out);
+        if self.is_member() && cost.method == Method::FrozenWrite {
             let db = db.to_string();
             let mut words = Vec::new();
             encode(&[&[db.as_bytes(), spec.name.as_bytes()], &args[1..]].concat(), &mut words);

@@ -27,12 +27,20 @@ pub(crate) struct CommandDispatch {
     /// Its handler, if it works on data.
     pub(crate) handler: Option<Handler>,
     /// Predicts its cost, if that can be far above the size of the request.
-    pub(crate) estimator: Option<Estimator>,
+    estimator: Option<Estimator>,
     /// The fewest words of a request that the estimator is called for.
     estimated_from: u8,
     /// Its running time is bounded by the size of the request.
     pub(crate) brief: bool,
     pub(crate) queue_effect: QueueEffect,
+}
+
+impl CommandDispatch {
+    /// The estimator, if this request needs it.
+    #[inline]
+    pub(crate) fn estimator_for(&self, args: &[&[u8]]) -> Option<Estimator> {
+        self.estimator.filter(|_| args.len() >= usize::from(self.estimated_from))
+    }
 }
 
 /// The specs of all commands, at the index of their ids.
@@ -147,12 +155,10 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         let start = cx.buffer.len();
-        let CommandDispatch { handler, estimator, estimated_from, queue_effect, .. } =
-            self.specs[spec.id as usize];
+        let dispatch @ CommandDispatch { handler, queue_effect, .. } = self.specs[spec.id as usize];
         match handler {
             Some(handler)
-                if let Some(estimator) = estimator
-                    && call.request.args.len() >= usize::from(estimated_from)
+                if let Some(estimator) = dispatch.estimator_for(call.request.args)
                     && self.divert_long_read((spec, handler, estimator), session, call, cx) => {}
             Some(handler) if !call.request.bodies.is_empty() => {
                 self.apply_sharing(handler, session, call, cx);
@@ -513,9 +519,12 @@ impl Node {
         if session.push.tracked.is_some() && spec.flags.has(command::flag::READONLY) && !calls {
             self.remember_read(spec, session, call.request.args);
         }
-        // Monitors already saw a blocked request when it first arrived, and see a long write when
-        // it takes effect.
-        if !shown && !session.waiting.is_for(Awaited::LongWrite) {
+        // Monitors already saw a blocked request when it first arrived, and see a long write or a
+        // queued KEYS when it takes effect.
+        let runs_again = session.waiting.is_for(Awaited::LongWrite)
+            || session.waiting.is_for(Awaited::LongRead)
+                && self.long_reads.is_last_queued(session.conn);
+        if !shown && !runs_again {
             self.monitors.feed(spec, &*session, call.request.args, cx.now.wall, cx.buffer, cx.out);
         }
     }

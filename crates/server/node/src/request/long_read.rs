@@ -7,7 +7,7 @@ use crate::memory::Memory;
 use crate::node::Node;
 use machine::{Action, AnyMessage, Now, Out, Splice};
 use session::{Awaited, Session, Tracking};
-use store::command::{Estimator, Handler, Method};
+use store::command::{Cost, Estimator, Handler, Method, key_listing};
 use store::frozen_read::{FrozenRead, SplicedReply};
 use store::key_listing::KeyListing;
 use store::keyspace::DbSlot;
@@ -28,7 +28,11 @@ const KEYS_PER_UNIT: usize = 512;
 const LISTING_PERCENT: u8 = 50;
 
 const LISTING_TOO_LARGE: &[u8] =
-    b"-OOM The reply to KEYS would exhaust the server's memory. Use SCAN\r\n";
+    b"-OOM The reply would exhaust the server's memory. Use SCAN with a small COUNT\r\n";
+
+fn is_long(cost: Cost) -> bool {
+    cost.elements >= LONG_ELEMENTS || cost.bytes() >= LONG_BYTES
+}
 
 impl Node {
     /// Starts or refuses a long request. Returns false if the handler has to run at once.
@@ -41,44 +45,23 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) -> bool {
         let db_slot = DbSlot::new(session.db, call.slot);
-        if self.long_writes.is_resuming() {
+        if self.long_writes.is_resuming_at(spec, call.request.args) {
             return self.install_long_write(spec, db_slot, session, call, cx);
         }
         let data = self.data.at(db_slot, cx.now, cx.stamp, &self.config.memory.thresholds);
         let Some(cost) = estimate(&data, &call.request) else { return false };
-        let (bytes, millis) = (cost.bytes(), cost.elements / ELEMENTS_PER_MILLISECOND);
-        let limit_ms = self.user_limit(session).and_then(|limit| limit.command_ms);
-        if let Some(limit) = limit_ms.filter(|limit| millis > limit.get() as usize) {
-            let error = format!(
-                "ERR This command would take about {millis} ms, and user-limits allows this user \
-                 {limit} ms. Process the keys in parts, with a range or a SCAN command"
-            );
+        if let Some(error) = self.refusal_of_cost(cost, session, cx.out) {
             Reply::new(cx.buffer, session.protocol).error(&error);
             return true;
         }
-        if cost.elements < LONG_ELEMENTS && bytes < LONG_BYTES {
-            return false;
-        }
-        if let Some(free) = self.free_memory(cx.out).filter(|free| bytes > LONG_BYTES.max(*free)) {
-            let error = format!(
-                "OOM This command needs about {} MB of memory, and the server has {} MB left. \
-                 Process the key in parts, with a range or a SCAN command",
-                bytes >> 20,
-                free >> 20,
-            );
-            Reply::new(cx.buffer, session.protocol).error(&error);
-            return true;
-        }
-        if cost.method == Method::Inline || !self.may_defer_reply(session) {
+        if !is_long(cost) || cost.method == Method::Inline || !self.may_defer_reply(session) {
             return false;
         }
         if cost.method == Method::FrozenWrite {
-            let argument_bytes: usize = call.request.args.iter().map(|arg| arg.len()).sum();
-            let is_long = cost.elements >= LONG_WRITE_ELEMENTS
-                && argument_bytes <= MAX_LONG_WRITE_ARGUMENT_BYTES
-                && self.role.is_primary();
+            let is_long = self.is_long_write(cost, call.request.args);
             if is_long {
-                self.begin_long_write((spec, handler), cost, session, call, cx);
+                let request = self.keep_before_end(spec, session, call, Awaited::LongWrite, cx.out);
+                self.begin_long_write(request, (spec, handler, cost), session, call, cx);
             }
             return is_long;
         }
@@ -94,9 +77,7 @@ impl Node {
         let read = LongRead { request, ticks: cx.ticks, started: cx.ticks, cost };
         let mut data = self.data.at(db_slot, cx.now, cx.stamp, &self.config.memory.thresholds);
         if cost.method == Method::KeyListing {
-            let pattern = call.request.args[1];
-            let listing =
-                KeyListing::new(data.keyspace, session.db, pattern, data.now, data.expired);
+            let listing = key_listing(&data, spec.id, &call.request);
             data.keyspace.begin_listing(listing);
             self.long_reads.begin_listing(read);
             cx.out.more_work(LISTING_PERCENT);
@@ -106,6 +87,40 @@ impl Node {
             self.long_reads.add(read, frozen, cx.out);
         }
         true
+    }
+
+    /// The error for a command that exceeds its user's time limit or the server's memory.
+    pub(super) fn refusal_of_cost(
+        &self,
+        cost: Cost,
+        session: &Session,
+        out: &Out,
+    ) -> Option<String> {
+        let (bytes, millis) = (cost.bytes(), cost.elements / ELEMENTS_PER_MILLISECOND);
+        let limit_ms = self.user_limit(session).and_then(|limit| limit.command_ms);
+        if let Some(limit) = limit_ms.filter(|limit| millis > limit.get() as usize) {
+            return Some(format!(
+                "ERR This command would take about {millis} ms, and user-limits allows this user \
+                 {limit} ms. Process the keys in parts, with a range or a SCAN command"
+            ));
+        }
+        if bytes <= LONG_BYTES {
+            return None;
+        }
+        let free = self.free_memory(out).filter(|free| bytes > *free)?;
+        Some(format!(
+            "OOM This command needs about {} MB of memory, and the server has {} MB left. \
+             Process the key in parts, with a range, a count or a SCAN command",
+            bytes >> 20,
+            free >> 20,
+        ))
+    }
+
+    /// Whether a command is worth two runs of its request.
+    pub(super) fn is_long_write(&self, cost: Cost, args: &[&[u8]]) -> bool {
+        cost.elements >= LONG_WRITE_ELEMENTS
+            && args.iter().map(|arg| arg.len()).sum::<usize>() <= MAX_LONG_WRITE_ARGUMENT_BYTES
+            && self.role.is_primary()
     }
 
     /// The second run of a long write. Returns false if its result is no longer valid.
@@ -179,7 +194,7 @@ impl Node {
     }
 
     /// Whether other commands may run before the reply is complete.
-    fn may_defer_reply(&self, session: &Session) -> bool {
+    pub(super) fn may_defer_reply(&self, session: &Session) -> bool {
         // The read may then get an error instead of its reply.
         let is_stuck = self.member.held().is_some_and(|held| held.is_stuck())
             || self.files.aof().write_error().is_some();

@@ -78,6 +78,8 @@ impl Node {
         if spec.id == CommandId::Select {
             queue.db = databases.parse(call.request.args[1]).or(queue.db);
         }
+        queue.may_be_long |=
+            self.specs[spec.id as usize].estimator_for(call.request.args).is_some();
         queue.requests.push(spec, call.request.args, call.request.bodies);
         if queue.requests.bytes() > self.config.admission.limits(session).max_query {
             self.exceed_query_limit(session, cx.out);
@@ -86,6 +88,12 @@ impl Node {
 
     fn exec(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
         let changed = self.has_changed(session, cx.now);
+        let queue = session.transaction.queue.as_ref();
+        if queue.is_some_and(|queue| queue.may_be_long && !queue.aborted && !changed)
+            && self.divert_long_transaction(session, cx)
+        {
+            return;
+        }
         if let Some(held) = self.member.held_mut()
             && !session.transaction.watched.is_empty()
         {

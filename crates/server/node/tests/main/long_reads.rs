@@ -2,6 +2,7 @@
 
 use crate::deployment::{Deployment, line, replies, say};
 use machine::Span;
+use std::collections::BTreeSet;
 use wire::value::Value;
 
 /// Enough elements for a long read.
@@ -28,8 +29,7 @@ fn filled() -> Deployment {
 }
 
 fn transaction_reply(d: &mut Deployment, command: &str) -> String {
-    d.ask_all(0, &["MULTI", command]);
-    d.ask(0, "EXEC")
+    d.ask_all(0, &["MULTI", command, "EXEC"])
 }
 
 #[test]
@@ -50,6 +50,55 @@ fn each_long_read_has_the_reply_that_it_has_in_a_transaction() {
         assert!(d.ask(0, command) == expected, "{command}");
         assert_eq!(d.count(0, "long_reads"), count, "{command}");
     }
+}
+
+#[test]
+fn a_scan_with_a_huge_count_returns_all_keys_or_a_small_part() {
+    let mut d = with_many_keys();
+    d.ask(0, "RPUSH key:list x");
+    let words = |reply: String| BTreeSet::from_iter(reply.split(' ').map(String::from));
+    for (count, options) in (1..).zip(["MATCH *7", "TYPE LIST", "MATCH *t TYPE string"]) {
+        let scan = format!("SCAN 0 COUNT 99999 {options}");
+        assert_eq!(words(transaction_reply(&mut d, &scan)), words(d.ask(0, &scan)), "{scan}");
+        assert_eq!(d.count(0, "long_reads"), count);
+    }
+    let (mut cursor, mut parts) = ("0".to_owned(), Vec::new());
+    while parts.is_empty() || cursor != "0" {
+        let reply = d.ask(0, &format!("SCAN {cursor} COUNT {}", LEN - 1));
+        let (next, keys) = reply.split_once(' ').unwrap();
+        cursor = next.into();
+        parts.push(keys.split(' ').count());
+    }
+    assert_eq!((parts.len(), parts.iter().sum::<usize>()), (3, LEN + 1));
+}
+
+#[test]
+fn the_size_of_a_result_decides_whether_sets_may_be_combined() {
+    let mut d = Deployment::with(1, 1, |config| config.set_usable_memory(22 << 20));
+    let fill = "for i = 1, 5000 do
+                  for _, key in ipairs{'a', 'b', 'c'} do
+                    redis.call('sadd', key, string.rep(key, 1000) .. i)
+                  end
+                end";
+    assert_eq!(d.ask_words(0, &[b"EVAL", fill.as_bytes(), b"0"]), "(null)");
+    for large in ["SINTER a a", "SDIFF a b", "SUNIONSTORE d a b c", "ZINTERSTORE d 2 a a"] {
+        assert!(d.ask(0, large).starts_with("-OOM This command needs"), "{large}");
+    }
+    for small in ["SINTERSTORE d a b", "SDIFFSTORE d a a", "ZINTERSTORE d 2 a b"] {
+        assert_eq!(d.ask(0, small), ":0", "{small}");
+    }
+    assert_eq!(d.ask(0, "SUNIONSTORE d a a a"), ":5000");
+}
+
+#[test]
+fn a_delivery_that_cannot_fit_is_refused_and_a_part_of_it_is_not() {
+    let mut d = Deployment::with(1, 1, |config| config.set_usable_memory(10 << 20));
+    let fill = format!("for i = 1, {LEN} do redis.call('xadd', 'x', i, 'f', 'v') end");
+    d.ask_words(0, &[b"EVAL", fill.as_bytes(), b"0"]);
+    d.ask(0, "XGROUP CREATE x g 0");
+    assert!(d.ask(0, "XREADGROUP GROUP g c STREAMS x >").starts_with("-OOM This command needs"));
+    assert!(d.ask(0, "XREADGROUP GROUP g c COUNT 2000 STREAMS x >").ends_with(" 2000-0 f v"));
+    assert!(d.ask(0, "XREADGROUP GROUP g c NOACK STREAMS x >").starts_with("x 2001-0 f v "));
 }
 
 #[test]
@@ -163,6 +212,7 @@ fn with_many_keys() -> Deployment {
 fn keys_commands_run_in_the_background_one_after_the_other() {
     let mut d = with_many_keys();
     let [first, second, writer] = [(); 3].map(|()| d.sent(0, "PING"));
+    let monitor = d.sent(0, "MONITOR");
     d.world.pause(d.machines[0]);
     first.borrow_mut().outgoing.push_back(["KEYS *:?", "EXISTS key:1"].map(line).concat());
     for (client, command) in [(&second, "KEYS *:?"), (&writer, "RENAME key:1 key:x")] {
@@ -182,6 +232,7 @@ fn keys_commands_run_in_the_background_one_after_the_other() {
     assert_eq!(first[2], ":0");
     assert_eq!(d.count(0, "long_reads"), 2);
     assert!(d.info(0, "cmdstat_keys").starts_with("calls=2,"));
+    assert_eq!(replies(&monitor).iter().filter(|text| text.contains("KEYS")).count(), 2);
 }
 
 #[test]

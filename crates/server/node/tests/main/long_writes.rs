@@ -45,8 +45,14 @@ fn send_at_once<const N: usize>(d: &mut Deployment, clients: &[Client; N], input
     d.world.resume(d.machines[0]);
 }
 
+/// Runs a command at once, in a transaction that has more than data commands.
+fn ask_inline(d: &mut Deployment, command: &str) -> String {
+    let reply = d.ask_all(0, &["MULTI", "PING", command, "EXEC"]);
+    reply.strip_prefix("PONG ").unwrap().into()
+}
+
 #[test]
-fn each_long_write_has_the_effects_that_it_has_in_a_transaction() {
+fn each_long_write_has_the_effects_that_it_has_when_it_runs_at_once() {
     let mut d = Deployment::new(1, 1);
     fill(&mut d, "redis.call('sadd', 's', i) redis.call('rpush', 'l', -i)");
     fill(&mut d, "redis.call('geoadd', 'z', i / 1e5, 0, i)");
@@ -58,7 +64,8 @@ fn each_long_write_has_the_effects_that_it_has_in_a_transaction() {
         t ZDIFFSTORE d 2 z t; t ZRANGESTORE d z 1 -1; t SORT l DESC STORE d; t BITOP NOT d b; \
         t GEOSEARCHSTORE d z FROMLONLAT 0 0 BYRADIUS 99 km; t GEORADIUS z 0 0 99 km STOREDIST d; \
         z ZREMRANGEBYRANK d 1 -2; z ZREMRANGEBYSCORE d -inf +inf; z ZPOPMAX d 50500; \
-        z ZMPOP 2 none d MIN COUNT 50500; l RPOP d 50500; l LMPOP 1 d LEFT COUNT 99999";
+        z ZMPOP 2 none d MIN COUNT 50500; l RPOP d 50500; l LMPOP 1 d LEFT COUNT 99999; \
+        l BLMPOP 0 2 none d RIGHT COUNT 50500; z BZMPOP 0 1 d MAX COUNT 99999";
     for (count, case) in (1..).zip(commands.split("; ")) {
         let (old, command) = case.split_once(' ').unwrap();
         let [inline, long] = [true, false].map(|is_inline| {
@@ -66,14 +73,106 @@ fn each_long_write_has_the_effects_that_it_has_in_a_transaction() {
             d.ask_all(0, &[&copy, "PEXPIREAT d 9999999999999"]);
             d.world.run_for(Span::millis(10));
             replies(&listener);
-            let requests: &[&str] =
-                if is_inline { &["MULTI", command, "EXEC"] } else { &[command] };
-            let reply = d.ask_all(0, requests);
+            let reply = if is_inline { ask_inline(&mut d, command) } else { d.ask(0, command) };
             let state = ["DEBUG DIGEST-VALUE d", "PEXPIRETIME d", "OBJECT ENCODING d"];
             (reply, state.map(|query| d.ask(0, query)), replies(&listener))
         });
         assert!(inline == long, "{command}: {:?} {:?}", (&inline.1, &inline.2), (&long.1, &long.2));
         assert_eq!(d.count(0, "long_writes"), count, "{command}");
+    }
+}
+
+#[test]
+fn a_search_of_a_very_long_list_is_long_unless_it_ends_soon() {
+    let mut d = Deployment::new(1, 1);
+    let part = format!("RPUSH l{}", " x".repeat(100_000));
+    d.ask_all(0, &[&part[..]; 8]);
+    d.ask_all(0, &["LPUSH l first", "RPUSH l twice twice last"]);
+    let cases = [
+        ("LINSERT l AFTER first second", ":800005", 0),
+        ("LREM l -1 last", ":1", 0),
+        ("LINSERT l BEFORE twice new", ":800005", 1),
+        ("LREM l 0 twice", ":2", 2),
+        ("LREM l -2 new", ":1", 3),
+    ];
+    for (command, reply, count) in cases {
+        assert_eq!(
+            (&d.ask(0, command)[..], d.count(0, "long_writes")),
+            (reply, count),
+            "{command}"
+        );
+    }
+    assert_eq!(d.ask_all(0, &["LREM l 0 x", "LRANGE l 0 -1"]), "first second");
+}
+
+#[test]
+fn the_replicas_lose_the_same_members_in_a_long_pop() {
+    let mut d = Deployment::replica_set();
+    fill(&mut d, "redis.call('sadd', 's', i)");
+    d.ask(0, "COPY s t");
+    for (command, popped) in [("SPOP s 50500", 50_500), ("SPOP t 99999", LEN)] {
+        assert_eq!(d.ask(0, command).split(' ').count(), popped);
+        assert_eq!(d.ask(1, "DEBUG DIGEST"), d.ask(0, "DEBUG DIGEST"));
+    }
+    assert_eq!((d.ask(0, "SCARD s"), d.count(0, "long_writes")), (":500".into(), 2));
+}
+
+#[test]
+fn a_transaction_stays_atomic_and_only_the_writers_of_its_long_read_wait() {
+    let mut d = with_set();
+    let [drain, writer, other] = at_once(
+        &mut d,
+        [
+            "MULTI; INCR n; SMEMBERS s; DEL s; EXEC; GET n",
+            "SADD s late; SCARD s",
+            "INCR n; SCARD s",
+        ],
+    );
+    let words = Vec::from_iter(drain[4].split(' '));
+    assert_eq!((words[0], words.len(), words[LEN + 1]), (":2", LEN + 2, ":1"));
+    assert_eq!(drain[5], "2");
+    assert_eq!(writer, [":1", ":1"]);
+    assert_eq!(other, [":1", &format!(":{LEN}")]);
+    assert_eq!(d.count(0, "long_writes"), 1);
+    assert!(d.info(0, "cmdstat_exec").starts_with("calls=1,"));
+}
+
+#[test]
+fn a_transaction_fails_if_a_watched_key_changes_during_its_long_command() {
+    let mut d = with_set();
+    let [watcher, _] = at_once(&mut d, ["WATCH n; MULTI; SINTERSTORE d s s; EXEC", "INCR n"]);
+    assert_eq!(watcher[3], "(null)");
+    assert_eq!(d.ask(0, "EXISTS d"), ":0");
+    assert_eq!(d.ask(0, "SADD s x"), ":1");
+}
+
+#[test]
+fn a_long_command_sees_the_earlier_writes_of_its_transaction() {
+    for (earlier, len) in [("SADD s x", LEN + 1), ("FLUSHDB", 0)] {
+        let mut d = with_set();
+        let reply = d.ask_all(0, &["MULTI", earlier, "SINTERSTORE d s s", "EXEC"]);
+        assert!(reply.ends_with(&format!(" :{len}")), "{reply}");
+    }
+}
+
+#[test]
+fn a_transaction_shows_no_field_that_has_expired_while_its_read_was_waiting() {
+    let mut d = Deployment::new(1, 1);
+    fill(&mut d, "redis.call('hset', 'h', i, 'v')");
+    d.ask_all(0, &["DEBUG SET-ACTIVE-EXPIRE 0", "HPEXPIRE h 300 FIELDS 1 1"]);
+    let [reader, _] = at_once(&mut d, ["MULTI; HVALS h; EXEC", "CLIENT PAUSE 500"]);
+    assert_eq!(reader[2].split(' ').count(), LEN - 1);
+}
+
+#[test]
+fn the_replicas_compute_the_long_write_of_a_transaction_and_not_its_long_read() {
+    let mut d = replica_set();
+    let reply = d.ask_all(0, &["MULTI", "SORT l STORE d", "EXPIRE d 999", "LINDEX d 0", "EXEC"]);
+    assert_eq!(reply, format!(":{LEN} :1 -{LEN}"));
+    assert!(d.ask_all(0, &["MULTI", "LRANGE l 0 -1", "DEL l", "EXEC"]).ends_with(" -51000 :1"));
+    for (server, count) in [2, 1, 1].into_iter().enumerate() {
+        assert_eq!(d.count(server, "long_writes"), count);
+        assert_eq!(d.ask(server, "DEBUG DIGEST"), d.ask(0, "DEBUG DIGEST"));
     }
 }
 

@@ -7,10 +7,12 @@ mod reply_queue;
 pub(super) mod transaction;
 
 use super::login::LoginId;
+use super::merge::LINE_ENDING;
 use super::request::{ClientId, RequestId};
 use crate::resumption::SMALL_REPLY;
 use client::Client;
-use machine::{Action, ConnId, Out};
+use machine::{Action, ConnId, Job, Out};
+use std::sync::Arc;
 
 use session::{Session, Sessions};
 
@@ -48,6 +50,12 @@ impl ReplyBatch {
             out.put_reply(conn, std::mem::take(&mut self.buffer), self.before);
         }
     }
+}
+
+/// The result of the job that merges a long reply.
+pub(crate) struct LongReply {
+    pub(crate) id: RequestId,
+    pub(crate) bytes: Arc<[u8]>,
 }
 
 impl Clients {
@@ -129,8 +137,37 @@ impl Clients {
         let client = self.records.get_mut(conn.0 as usize).and_then(Option::as_deref_mut);
         let Some(client) = client.filter(|client| client.id == id.client) else { return false };
         client.logs_reads &= reply.len() <= SMALL_REPLY;
-        client.replies.take(id, reply, self.batch.buffer_for(conn, out));
+        if let Some(merger) = client.replies.take(id, reply, self.batch.buffer_for(conn, out)) {
+            let job = Job::new(move |_| Box::new(LongReply { id, bytes: merger.merge_long() }));
+            out.offload_job(job.awaited());
+        }
         client.waits && client.replies.is_empty()
+    }
+
+    /// Sends a long reply except for its [`LINE_ENDING`], or gives it to its merger. Returns false if
+    /// the client waits for an earlier reply.
+    pub(crate) fn take_pieces(
+        &mut self,
+        id: RequestId,
+        pieces: &[Arc<[u8]>],
+        out: &mut Out,
+    ) -> bool {
+        let Some(client) = self.at(id.client.conn).filter(|client| client.id == id.client) else {
+            return false;
+        };
+        if let Some(merger) = client.replies.merger(id) {
+            merger.keep_long_part(id.part, pieces.to_vec());
+            return true;
+        } else if !client.replies.is_next(id) {
+            return false;
+        }
+        let mut left = pieces.iter().map(|piece| piece.len()).sum::<usize>() - LINE_ENDING.len();
+        for piece in pieces {
+            let len = piece.len().min(left);
+            out.queue_shared(id.client.conn, Arc::clone(piece), 0..len);
+            left -= len;
+        }
+        true
     }
 
     /// Ends a batch of replies. Until then nothing else may write to its client.

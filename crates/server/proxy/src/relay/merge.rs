@@ -1,10 +1,14 @@
 //! Merges the replies of several servers into one.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use wire::number;
 use wire::reply::Reply;
 use wire::reply_scanner::ReplyScanner;
 
 pub(crate) const QUEUED: &[u8] = b"+QUEUED\r\n";
+/// Stands for a reply whose pieces have been passed on in another way. No reply is this short.
+pub(crate) const LINE_ENDING: &[u8] = b"\r\n";
 const CANNOT_MERGE: &[u8] = b"-ERR Cannot merge the replies of the servers\r\n";
 
 /// How partial replies are merged. Unless stated otherwise, the first error becomes the reply.
@@ -54,6 +58,20 @@ pub(crate) struct ReplyMerger {
     policy: MergePolicy,
     parts: Vec<Vec<u8>>,
     missing: u32,
+    /// The long parts by their numbers, in the pieces in which they have arrived.
+    long_parts: BTreeMap<u32, Pieces>,
+}
+
+/// A long reply, which is too large to be copied between two requests.
+pub(crate) type Pieces = Vec<Arc<[u8]>>;
+
+/// What a [`ReplyMerger`] has after a partial reply.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) enum Merged {
+    Incomplete,
+    Reply(Vec<u8>),
+    /// All parts, for [`ReplyMerger::merge_long`].
+    LongParts,
 }
 
 impl ScanPosition {
@@ -82,17 +100,45 @@ impl ScanPosition {
 impl ReplyMerger {
     /// Creates a collector for `parts` replies.
     pub(crate) fn new(policy: MergePolicy, parts: usize) -> Self {
-        ReplyMerger { policy, parts: vec![Vec::new(); parts], missing: parts as u32 }
+        let missing = parts as u32;
+        ReplyMerger { policy, parts: vec![Vec::new(); parts], missing, long_parts: BTreeMap::new() }
     }
 
-    /// Stores a partial reply. Returns the merged reply if it was the last one.
-    pub(crate) fn take(&mut self, part: u32, reply: &[u8]) -> Option<Vec<u8>> {
-        let part_reply = self.parts.get_mut(part as usize)?;
+    /// Keeps a long part, for which [`Self::take`] then gets [`LINE_ENDING`].
+    pub(crate) fn keep_long_part(&mut self, part: u32, pieces: Pieces) {
+        self.long_parts.insert(part, pieces);
+    }
+
+    /// Stores a partial reply, and merges the parts after the last one unless one of them is long.
+    pub(crate) fn take(&mut self, part: u32, reply: &[u8]) -> Merged {
+        let Some(part_reply) = self.parts.get_mut(part as usize) else { return Merged::Incomplete };
+        if reply != LINE_ENDING {
+            // The request has been repeated.
+            self.long_parts.remove(&part);
+        }
         if part_reply.is_empty() {
             self.missing -= 1;
         }
         *part_reply = reply.to_vec();
-        (self.missing == 0).then(|| self.merge().unwrap_or_else(|| CANNOT_MERGE.to_vec()))
+        match self.missing {
+            0 if self.long_parts.is_empty() => Merged::Reply(self.reply()),
+            0 => Merged::LongParts,
+            _ => Merged::Incomplete,
+        }
+    }
+
+    /// Merges long parts. That takes as long as the servers' work, so it is for another thread.
+    pub(crate) fn merge_long(mut self) -> Arc<[u8]> {
+        for (part, pieces) in std::mem::take(&mut self.long_parts) {
+            self.parts[part as usize] = pieces.concat();
+        }
+        let reply = self.reply();
+        drop(self);
+        reply.into()
+    }
+
+    fn reply(&self) -> Vec<u8> {
+        self.merge().unwrap_or_else(|| CANNOT_MERGE.to_vec())
     }
 
     fn merge(&self) -> Option<Vec<u8>> {
@@ -240,11 +286,8 @@ mod tests {
         let last = parts.len() - 1;
         // The last one is not always the last to come.
         for at in (1..=last).chain([0]) {
-            let encoded = join.take(at as u32, parts[at].as_bytes());
-            assert_eq!(encoded.is_some(), at == 0);
-            if let Some(encoded) = encoded {
-                assert_eq!(String::from_utf8_lossy(&encoded), whole);
-            }
+            let expected = if at == 0 { Merged::Reply(whole.into()) } else { Merged::Incomplete };
+            assert_eq!(join.take(at as u32, parts[at].as_bytes()), expected, "{whole}");
         }
     }
 

@@ -53,3 +53,14 @@ fn a_long_reply_arrives_whole_and_not_at_all_from_a_lost_link() {
     rig.owner(2);
     assert_eq!(rig.after(3000, &client), "2");
 }
+
+#[test]
+fn a_long_reply_that_is_merged_keeps_its_place_in_the_pipeline() {
+    let mut rig = Rig::deployment();
+    let client = rig.client();
+    let keys = Vec::from_iter((0..40_000).map(|number| format!("{number:05}")));
+    let lines = Vec::from_iter(keys.iter().chain(&keys[..1]).map(|key| format!("$5\r\n{key}")));
+    rig.answers(1, "KEYS", &format!("*40001\r\n{}", lines.join("\r\n")));
+    let all = keys.join(" ");
+    assert!(rig.ask(&client, "KEYS *; GET a; KEYS *") == format!("{all}; 1; {all}"));
+}

@@ -2,20 +2,24 @@
 
 use super::args::{clip, is};
 use super::sampling::REPEATED_MAX;
-use super::{Data, Request, SHARE_FROM, geo, sort, stream, zset};
+use super::stream::LongReads;
+use super::zset::Combination;
+use super::{Data, Request, SHARE_FROM, geo, scan_keys, sort, stream, zset};
 use crate::hash::HashRef;
-use crate::list::ListRef;
+use crate::list::{ListRef, Side};
 use crate::set::SetRef;
-use crate::stream::Id as EntryId;
 use crate::value::{Large, View};
 use crate::zset::ZsetRef;
 use wire::command::{self, CommandId};
+use wire::glob;
 use wire::number::{parse_i64, parse_usize};
 
 /// Any part of a collection below this size is quick to read.
 const SMALL_BYTES: usize = 128 << 10;
 /// What an element takes in a reply in addition to its size in memory.
 const FRAMING_BYTES: usize = 8;
+/// The same for the ID and the field names of a stream entry, which are stored in a short form.
+const ENTRY_BYTES: usize = 40;
 /// What SORT needs for each element, in addition to its size in a reply.
 const SORT_ELEMENT_BYTES: usize = 16;
 /// What a member of a computed sorted set needs until it is stored or sent.
@@ -27,6 +31,13 @@ const BITMAP_BYTES_PER_ELEMENT: usize = 128;
 /// BITCOUNT reads this many bytes in that time, and LPOS compares this many elements.
 const SCANNED_BYTES_PER_ELEMENT: usize = 1024;
 const SEARCHED_PER_ELEMENT: usize = 16;
+/// A shorter list is searched in a few milliseconds.
+const LONG_SEARCH: usize = 500_000;
+/// The elements at one end of a list among which a search counts as short.
+const NEAR_END: usize = 256;
+/// What XREADGROUP needs for each entry that it delivers: a pending entry, and an XCLAIM in the
+/// effects, the backlog and the AOF buffer.
+const DELIVERY_BYTES: usize = 512;
 /// A request with at most this count is short, whatever its keys hold.
 pub(super) const SMALL_COUNT: usize = 1000;
 
@@ -35,10 +46,10 @@ pub(super) const SMALL_COUNT: usize = 1000;
 pub struct Cost {
     /// The elements that it visits.
     pub elements: usize,
-    /// The size of its reply. A result of unknown size, such as an intersection, counts as empty,
-    /// because a command may be refused for this number.
+    /// The likely size of its reply. A result of unknown size, such as that of a pattern, counts as
+    /// empty, because a command may be refused for this number.
     pub reply_bytes: usize,
-    /// The most that such a result can take in the reply.
+    /// The most that the reply can take in addition.
     pub uncertain_bytes: usize,
     /// The memory that it needs to compute the reply.
     pub work_bytes: usize,
@@ -108,6 +119,7 @@ pub type Estimator = fn(&Data<'_>, &Request<'_>) -> Option<Cost>;
 
 /// Returns the estimator of a command, if it has one.
 pub fn estimator(id: CommandId) -> Option<Estimator> {
+    use Combination::{Difference, Intersection, Union};
     use CommandId as Id;
     Some(match id {
         Id::Hgetall | Id::Hvals | Id::Smembers | Id::Dump => whole,
@@ -118,19 +130,23 @@ pub fn estimator(id: CommandId) -> Option<Estimator> {
         Id::Xrange => |data, request| stream_range(data, request, false),
         Id::Xrevrange => |data, request| stream_range(data, request, true),
         Id::Srandmember | Id::Hrandfield | Id::Zrandmember => sample,
-        Id::Sunion => union,
-        Id::Zunion => scored_union,
-        Id::Sunioncard => |data, request| Some(union(data, request)?.counted()),
-        Id::Sinter | Id::Zinter => intersection,
+        Id::Sunion => |data, request| combined(data, request, Union),
+        Id::Sinter => |data, request| combined(data, request, Intersection),
+        Id::Sdiff => |data, request| combined(data, request, Difference),
+        Id::Zunion => |data, request| scored(data, request, Union),
+        Id::Zinter => |data, request| scored(data, request, Intersection),
+        Id::Zdiff => |data, request| scored(data, request, Difference),
+        Id::Sunioncard => |data, request| Some(combined(data, request, Union)?.counted()),
         Id::Sintercard | Id::Zintercard => {
-            |data, request| Some(intersection(data, request)?.counted())
+            |data, request| Some(combined(data, request, Intersection)?.counted())
         }
-        Id::Sdiff | Id::Zdiff => difference,
-        Id::Sdiffcard => |data, request| Some(difference(data, request)?.counted()),
+        Id::Sdiffcard => |data, request| Some(combined(data, request, Difference)?.counted()),
         Id::Sort | Id::SortRo => sorted,
         Id::Lcs => subsequence,
-        Id::Keys => listing,
+        Id::Keys => |data, request| (!glob::is_literal(request.arg(1))).then(|| all_keys(data)),
+        Id::Scan => |data, request| scan_keys::is_whole(data, request).then(|| all_keys(data)),
         Id::Xread => stream_read,
+        Id::Xreadgroup => group_read,
         Id::Georadius | Id::GeoradiusRo | Id::Georadiusbymember => geo_search,
         Id::GeoradiusbymemberRo | Id::Geosearch | Id::Geosearchstore => geo_search,
         Id::Zrangestore => stored_range,
@@ -140,22 +156,23 @@ pub fn estimator(id: CommandId) -> Option<Estimator> {
         Id::Lpos => list_search,
         Id::Hscan | Id::Sscan | Id::Zscan | Id::Xpending | Id::XinfoStream => counted_part,
         Id::Lpop | Id::Rpop | Id::Zpopmin | Id::Zpopmax | Id::Lmpop | Id::Zmpop => popped,
-        Id::Sinterstore | Id::Zinterstore => {
-            |data, request| Some(intersection(data, request)?.stored())
-        }
-        Id::Sdiffstore | Id::Zdiffstore => {
-            |data, request| Some(difference(data, request)?.stored())
-        }
-        Id::Sunionstore => |data, request| Some(union(data, request)?.stored()),
-        Id::Zunionstore => |data, request| Some(scored_union(data, request)?.copied()),
+        Id::Blmpop | Id::Bzmpop => popped,
+        Id::Spop => popped_members,
+        Id::Lrem | Id::Linsert => list_edit,
+        Id::Sunionstore => stored_union,
+        Id::Sinterstore => |data, request| Some(combined(data, request, Intersection)?.copied()),
+        Id::Sdiffstore => |data, request| Some(combined(data, request, Difference)?.copied()),
+        Id::Zunionstore => |data, request| Some(scored(data, request, Union)?.copied()),
+        Id::Zinterstore => |data, request| Some(scored(data, request, Intersection)?.copied()),
+        Id::Zdiffstore => |data, request| Some(scored(data, request, Difference)?.copied()),
         _ => return None,
     })
 }
 
 /// The fewest words of a request that needs its estimator. A plain pop is spared the call.
 pub fn estimated_from(id: CommandId) -> u8 {
-    use CommandId::{Lpop, Rpop, Zpopmax, Zpopmin};
-    if matches!(id, Lpop | Rpop | Zpopmin | Zpopmax) { 3 } else { 0 }
+    use CommandId::{Lpop, Rpop, Spop, Zpopmax, Zpopmin};
+    if matches!(id, Lpop | Rpop | Spop | Zpopmin | Zpopmax) { 3 } else { 0 }
 }
 
 /// The size of a value.
@@ -182,6 +199,7 @@ impl Size {
             View::Large(Large::List(list)) if list.footprint() / len.max(1) >= SHARE_FROM => 0,
             // About half of a sorted set is its order.
             View::Large(Large::Zset(zset)) => zset.footprint() / 2,
+            View::Large(large @ Large::Stream(_)) => large.footprint() + len * ENTRY_BYTES,
             View::Large(large) => large.footprint(),
             View::Packed(_, bytes) => bytes.len(),
             View::Int(_) | View::Bytes(_) | View::Big(_) => view.string_len(),
@@ -222,13 +240,17 @@ fn large_key_at<'d>(data: &'d Data<'_>, request: &Request<'_>, index: usize) -> 
     Some(data.get(request.arg(index))?.view()).filter(is_large)
 }
 
-/// The size of each key that a request reads. A missing key is empty.
-fn sizes(data: &Data<'_>, request: &Request<'_>) -> impl Iterator<Item = Size> {
+/// The keys that a request reads.
+fn inputs<'r>(request: &Request<'r>) -> impl Iterator<Item = &'r [u8]> {
     let spec = command::lookup(request.arg(0));
     let keys = spec.into_iter().flat_map(|spec| command::key_positions(spec, request.args));
     let has_destination = spec.is_some_and(|spec| spec.flags.has(command::flag::WRITE));
-    let keys = keys.skip(usize::from(has_destination));
-    keys.map(|key| data.get(request.arg(key.index)).map_or_default(|entry| Size::of(entry.view())))
+    keys.skip(usize::from(has_destination)).map(|key| request.arg(key.index))
+}
+
+/// The size of each of them. A missing key is empty.
+fn sizes(data: &Data<'_>, request: &Request<'_>) -> impl Iterator<Item = Size> {
+    inputs(request).map(|key| data.get(key).map_or_default(|entry| Size::of(entry.view())))
 }
 
 fn whole(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
@@ -250,20 +272,31 @@ fn zset_range(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
 
 fn stream_range(data: &Data<'_>, request: &Request<'_>, is_reversed: bool) -> Option<Cost> {
     let view @ View::Large(Large::Stream(stream)) = large_key(data, request)? else { return None };
-    Some(Size::of(view).of_part(stream::range_len(request, is_reversed, &stream.log)?))
+    let cost = Size::of(view).of_part(stream::range_len(request, is_reversed, &stream.log)?);
+    // An entry with many field names is larger. The unused end of a buffer takes no memory.
+    Some(Cost { uncertain_bytes: cost.reply_bytes, ..cost })
 }
 
 fn stream_read(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
-    let cost_of = |(index, after, count): (usize, EntryId, usize)| {
+    stream_reads(data, request, &stream::long_reads(request, false, data.now)?)
+}
+
+/// The replicas get a command for each delivery, so a background thread would not spare them.
+fn group_read(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let reads = stream::long_reads(request, true, data.now)?;
+    let delivery_bytes = if reads.acknowledges() { DELIVERY_BYTES } else { 0 };
+    let cost = stream_reads(data, request, &reads)?;
+    Some(Cost { work_bytes: cost.elements * delivery_bytes, method: Method::Inline, ..cost })
+}
+
+fn stream_reads(data: &Data<'_>, request: &Request<'_>, reads: &LongReads<'_>) -> Option<Cost> {
+    let cost_of = |index: usize| {
         let view @ View::Large(Large::Stream(stream)) = large_key_at(data, request, index)? else {
             return None;
         };
-        let len = stream.log.len().saturating_sub(stream.log.rank(after));
-        // The rank is not exact, and a request without entries may have to block.
-        stream.log.has_after(after).then(|| Size::of(view).of_part(len.min(count)))
+        Some(Size::of(view).of_part(reads.len(request, index, stream)?))
     };
-    let costs = stream::long_reads(request, data.now)?.filter_map(cost_of);
-    costs.reduce(|sum, cost| Cost {
+    reads.keys().filter_map(cost_of).reduce(|sum, cost| Cost {
         elements: sum.elements + cost.elements,
         reply_bytes: sum.reply_bytes + cost.reply_bytes,
         ..sum
@@ -309,6 +342,22 @@ fn list_search(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
     Some(Cost::of_unknown_result(len.min(most) / SEARCHED_PER_ELEMENT))
 }
 
+/// LREM and LINSERT search the whole list, unless they find what they need near its end.
+fn list_edit(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let list = ListRef::of(large_key(data, request)?)?;
+    let (len, element) = (list.len(), request.arg(3));
+    let count = if is(request.arg(0), "lrem") { parse_i64(request.arg(2))? } else { 1 };
+    let (near, side) = match count {
+        _ if len < LONG_SEARCH => return None,
+        ..0 => (len - NEAR_END..len, Side::Right),
+        _ => (0..NEAR_END, Side::Left),
+    };
+    let mut found = 0;
+    list.each(near, side, |item| found += u64::from(item.element().with(|own| own == element)));
+    let is_long = count == 0 || found < count.unsigned_abs();
+    is_long.then(|| Cost::of_unknown_result(len / SEARCHED_PER_ELEMENT).stored())
+}
+
 /// The number that follows an option, from this argument on.
 fn option(request: &Request<'_>, from: usize, name: &str) -> Option<usize> {
     let pair = request.args.get(from..)?.array_windows().rfind(|[word, _]| is(word, name))?;
@@ -341,6 +390,12 @@ fn popped(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
     Some(Cost { method: Method::FrozenWrite, ..size.of_part(size.len.min(count)) })
 }
 
+/// SPOP copies the members before it removes them.
+fn popped_members(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let cost = popped(data, request)?;
+    Some(Cost { work_bytes: cost.reply_bytes + cost.elements * SCORED_ELEMENT_BYTES, ..cost })
+}
+
 /// A negative count repeats elements, so even a small key can have a large reply.
 fn sample(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
     let count = parse_i64(request.args.get(2)?)?;
@@ -353,27 +408,47 @@ fn sample(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
     Some(Size { bytes: 0, ..size }.of_part(count))
 }
 
-/// A union is at least as large as its largest input.
-fn union(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
-    let largest = sizes(data, request).max_by_key(|size| size.bytes)?;
-    let elements = sizes(data, request).map(|size| size.len).sum();
-    Some(Cost { elements, ..largest.of_part(largest.len) })
+/// The cost of replying with a union, an intersection or a difference, and the likely number of its
+/// members. Returns `None` if the inputs are too small to matter.
+fn combine(
+    data: &Data<'_>,
+    request: &Request<'_>,
+    combination: Combination,
+) -> Option<(Cost, usize)> {
+    let all = sizes(data, request)
+        .reduce(|sum, size| Size { len: sum.len + size.len, bytes: sum.bytes + size.bytes })?;
+    // The command visits these members, and its result has no others.
+    let visited = match combination {
+        Combination::Union => all,
+        Combination::Intersection => sizes(data, request).min_by_key(|size| size.len)?,
+        Combination::Difference => sizes(data, request).next()?,
+    };
+    if visited.len <= SMALL_COUNT && visited.bytes < SMALL_BYTES {
+        return None;
+    }
+    let keys = Vec::from_iter(inputs(request));
+    let len = zset::result_len(data, &keys, combination).unwrap_or_default();
+    let likely = visited.of_part(len);
+    let uncertain_bytes = visited.of_part(visited.len).reply_bytes - likely.reply_bytes;
+    Some((Cost { elements: visited.len, uncertain_bytes, ..likely }, len))
 }
 
-fn scored_union(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
-    let largest = sizes(data, request).max_by_key(|size| size.bytes)?;
-    let work_bytes = largest.bytes + largest.len * SCORED_ELEMENT_BYTES;
-    Some(Cost { work_bytes, ..union(data, request)? })
+fn combined(data: &Data<'_>, request: &Request<'_>, combination: Combination) -> Option<Cost> {
+    Some(combine(data, request, combination)?.0)
 }
 
-fn intersection(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
-    let smallest = sizes(data, request).min_by_key(|size| size.len)?;
-    Some(smallest.of_part(smallest.len).filtered())
+/// The same for sorted sets, whose result is collected and sorted first.
+fn scored(data: &Data<'_>, request: &Request<'_>, combination: Combination) -> Option<Cost> {
+    let (cost, len) = combine(data, request, combination)?;
+    Some(Cost { work_bytes: cost.reply_bytes + len * SCORED_ELEMENT_BYTES, ..cost })
 }
 
-fn difference(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
-    let first = sizes(data, request).next()?;
-    Some(first.of_part(first.len).filtered())
+/// A stored union shares its largest input, and takes memory for the other members.
+fn stored_union(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let cost = combined(data, request, Combination::Union)?;
+    let largest = sizes(data, request).max_by_key(|size| size.len)?;
+    let shared_bytes = largest.of_part(largest.len).reply_bytes;
+    Some(Cost { work_bytes: cost.reply_bytes.saturating_sub(shared_bytes), ..cost.stored() })
 }
 
 fn sorted(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
@@ -384,10 +459,9 @@ fn sorted(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
     Some(if method == Method::FrozenRead { cost } else { Cost { method, ..cost.stored() } })
 }
 
-fn listing(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+fn all_keys(data: &Data<'_>) -> Cost {
     let keys = data.keyspace.len(data.db_slot.db());
-    let cost = Cost { method: Method::KeyListing, ..Cost::of_unknown_result(keys) };
-    (!wire::glob::is_literal(request.arg(1))).then_some(cost)
+    Cost { method: Method::KeyListing, ..Cost::of_unknown_result(keys) }
 }
 
 fn subsequence(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {

@@ -1,7 +1,7 @@
 //! KEYS, SCAN and RANDOMKEY.
 
 use super::args::{is, split_sign, text};
-use super::{Args, Context, Expired, Handler, Request};
+use super::{Args, Context, Data, Expired, Handler, Request};
 use crate::frozen_read::SplicedReply;
 use crate::key_listing::KeyListing;
 use crate::keyspace::DbSlot;
@@ -15,6 +15,10 @@ use wire::slot::SLOTS;
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] =
     &[(CommandId::Keys, keys), (CommandId::Randomkey, randomkey), (CommandId::Scan, scan)];
+
+/// The most keys that a SCAN visits, unless it lists the whole database. COUNT is only a hint, and
+/// this many take about two milliseconds.
+const MAX_SCAN_COUNT: usize = 10_000;
 
 /// Buffered bulk strings for an array whose length is not yet known.
 #[derive(Default)]
@@ -204,6 +208,26 @@ impl Cursor {
     }
 }
 
+/// Whether a request is a SCAN that Redis answers with all keys. Its client may rely on that.
+pub(super) fn is_whole(data: &Data<'_>, request: &Request<'_>) -> bool {
+    let has_room = |options: ScanOptions<'_>| options.count >= data.keyspace.len(data.db_slot.db());
+    request.arg(1) == b"0"
+        && data.counters.last_scanned_slot.is_none()
+        && ScanOptions::parse(&request.args[2..], None).is_ok_and(has_room)
+}
+
+/// Begins the listing for a KEYS, or for a SCAN of all keys.
+pub fn key_listing(data: &Data<'_>, id: CommandId, request: &Request<'_>) -> KeyListing {
+    let new = |pattern| {
+        KeyListing::new(data.keyspace, data.db_slot.db(), pattern, data.now, data.expired)
+    };
+    if id == CommandId::Keys {
+        return new(request.arg(1));
+    }
+    let options = ScanOptions::parse(&request.args[2..], None).expect("the request has a cost");
+    new(options.pattern.unwrap_or(b"*")).for_scan(options.kind)
+}
+
 fn scan(cx: &mut Context<'_>, request: &Request<'_>) {
     let Some(number) = parse_cursor(request.arg(1)) else {
         return cx.reply.error("ERR invalid cursor");
@@ -216,7 +240,9 @@ fn scan(cx: &mut Context<'_>, request: &Request<'_>) {
     let (db, now, rule) = (cx.data.db_slot.db(), cx.data.now, cx.data.expired);
     let mut found = Found::default();
     let mut expired: Vec<(DbSlot, Vec<u8>)> = Vec::new();
-    let cursor = walk(cx, Cursor::of(number, slotted), options.count, |slot, entry| {
+    let is_limited = options.count > MAX_SCAN_COUNT && !is_whole(&cx.data, request);
+    let count = if is_limited { MAX_SCAN_COUNT } else { options.count };
+    let cursor = walk(cx, Cursor::of(number, slotted), count, |slot, entry| {
         if !super::is_expired(entry, now, rule) {
             if options.fits(entry) {
                 found.add(entry.key());

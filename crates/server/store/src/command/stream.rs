@@ -13,7 +13,7 @@ mod references;
 mod release;
 mod trim;
 
-pub(super) use read::{long_reads, range_len};
+pub(super) use read::{LongReads, long_reads, range_len};
 
 use super::args::text;
 use super::{Data, Handler, Request, finish, reply_help};

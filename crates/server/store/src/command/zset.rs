@@ -3,6 +3,7 @@
 mod add;
 mod algebra;
 mod bounds;
+mod overlap;
 mod pop;
 mod random;
 mod range;
@@ -12,6 +13,7 @@ mod source;
 
 pub(super) use add::zadd;
 pub(super) use algebra::HANDLERS as ALGEBRA;
+pub(super) use overlap::{Combination, result_len};
 pub(super) use range::range_len;
 pub(super) use remove::removed_len;
 pub(super) use source::{Propagation, store};

@@ -16,7 +16,7 @@ const DURATION: Duration = Duration::from_secs(3);
 /// Longer than `script-time-limit`.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the keys of `expiry` live: long enough to write all of them.
-const TIME_TO_LIVE_PER_KEY: Duration = Duration::from_micros(6);
+const TIME_TO_LIVE_PER_KEY: Duration = Duration::from_micros(12);
 
 /// Where a workload runs, and its size.
 #[derive(Clone, Copy)]
@@ -65,14 +65,16 @@ impl Workload {
     }
 }
 
-pub(super) const WORKLOADS: [Workload; 18] = [
+pub(super) const WORKLOADS: [Workload; 20] = [
     Workload::new("keys", add_keys, |target| target.call("KEYS *")),
+    Workload::new("scan", add_keys, |target| target.call("SCAN 0 COUNT 1000000000")),
     Workload::new("lrange", add_list, |target| target.call("LRANGE {big} 0 -1")),
     Workload::new("hgetall", add_hash, |target| target.call("HGETALL {big}")),
     Workload::new("zrange", add_sorted_set, |target| target.call("ZRANGE {big} 0 -1")),
     Workload::new("sinter", add_set, |target| target.call("SINTER {big} {big}")),
     Workload::new("xrange", add_stream, |target| target.call("XRANGE {big} - +")),
     Workload::new("sort", add_list, |target| target.call("SORT {big}")),
+    Workload::new("transaction", add_list, read_in_transaction),
     Workload::storing("sunionstore", add_set, |target| {
         target.call("SUNIONSTORE {big}result {big}")
     }),
@@ -161,6 +163,13 @@ fn add_stream(target: Target) -> Result<()> {
 /// A list of 1 MB.
 fn add_short_list(target: Target) -> Result<()> {
     Target { elements: 10_000, ..target }.add("RPUSH {big}", |number| format!("{number:0100}"))
+}
+
+fn read_in_transaction(target: Target) -> Result<()> {
+    let mut connection = target.connect()?;
+    let lines = ["MULTI", "LRANGE {big} 0 -1", "PERSIST {big}", "EXEC"];
+    connection.send(&lines)?;
+    skip_replies(&mut connection, lines.len())
 }
 
 fn set_large_value(target: Target) -> Result<()> {

@@ -1,6 +1,6 @@
 //! The queue of a client's pending replies, which restores request order.
 
-use crate::relay::merge::ReplyMerger;
+use crate::relay::merge::{Merged, ReplyMerger};
 use crate::relay::request::RequestId;
 use machine::{ConnId, Instant, Out};
 use std::collections::VecDeque;
@@ -38,6 +38,14 @@ impl ReplyQueue {
     pub(crate) fn is_next(&self, request_id: RequestId) -> bool {
         request_id.number == self.first
             && matches!(self.answers.front(), Some(PendingReply::Awaited))
+    }
+
+    /// The merger of a request, if it has one.
+    pub(crate) fn merger(&mut self, request_id: RequestId) -> Option<&mut ReplyMerger> {
+        match self.answers.get_mut(request_id.number.wrapping_sub(self.first) as usize)? {
+            PendingReply::Merged(merger) => Some(merger),
+            _ => None,
+        }
     }
 
     /// Returns the time of the next request's first attempt. All earlier ones must be answered.
@@ -85,9 +93,15 @@ impl ReplyQueue {
         number
     }
 
-    /// Stores a reply, and appends to `to` all replies that can now be sent.
+    /// Stores a reply, and appends to `to` all replies that can now be sent. Returns a merger that
+    /// has all its parts and some long ones. Its result is then awaited as the reply.
     #[inline]
-    pub(crate) fn take(&mut self, request_id: RequestId, reply: &[u8], to: &mut Vec<u8>) {
+    pub(crate) fn take(
+        &mut self,
+        request_id: RequestId,
+        reply: &[u8],
+        to: &mut Vec<u8>,
+    ) -> Option<Box<ReplyMerger>> {
         let index = request_id.number.wrapping_sub(self.first) as usize;
         match self.answers.get_mut(index) {
             Some(PendingReply::Awaited) if index == 0 => {
@@ -95,12 +109,12 @@ impl ReplyQueue {
                 self.pop();
             }
             Some(answer @ PendingReply::Awaited) => *answer = PendingReply::Ready(reply.to_vec()),
-            Some(PendingReply::Merged(merger)) => {
-                if let Some(whole) = merger.take(request_id.part, reply) {
-                    self.answers[index] = PendingReply::Ready(whole);
-                }
-            }
-            _ => return,
+            Some(PendingReply::Merged(merger)) => match merger.take(request_id.part, reply) {
+                Merged::Incomplete => {}
+                Merged::Reply(whole) => self.answers[index] = PendingReply::Ready(whole),
+                Merged::LongParts => return self.take_merger(index),
+            },
+            _ => return None,
         }
         while let Some(PendingReply::Ready(reply)) = self.answers.front_mut() {
             if to.is_empty() && to.capacity() < reply.len() {
@@ -109,6 +123,15 @@ impl ReplyQueue {
                 to.extend_from_slice(reply);
             }
             self.pop();
+        }
+        None
+    }
+
+    #[cold]
+    fn take_merger(&mut self, index: usize) -> Option<Box<ReplyMerger>> {
+        match std::mem::replace(&mut self.answers[index], PendingReply::Awaited) {
+            PendingReply::Merged(merger) => Some(merger),
+            _ => None,
         }
     }
 

@@ -59,6 +59,9 @@ impl Machine for Relay {
             }
             Event::ListenFailed { token, why } => self.frontends.listen_failed(token, why, out),
             Event::Message { from, message } => self.on_message(from, message, now, out),
+            Event::JobDone { ref result, .. } if let Some(reply) = result.downcast_ref() => {
+                self.merged_reply(reply, now, out);
+            }
             Event::Signal(_) => self.shutdown.on_signal(now),
             Event::Wake => self.wake(now, out),
             Event::TurnEnd { .. } => {

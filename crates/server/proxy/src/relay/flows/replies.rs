@@ -3,13 +3,15 @@
 use super::Relay;
 use crate::client_state::INVALIDATION;
 use crate::relay::backends::cluster::{self, DISCARDED};
+use crate::relay::clients::LongReply;
 use crate::relay::links::{Link, LinkId, Skipped, SubscriptionReply};
-use crate::relay::merge::{is_denial, is_error};
+use crate::relay::merge::{LINE_ENDING, Pieces, is_denial, is_error};
 use crate::relay::request::{ClientId, Recipient};
 use connector::Target;
 use machine::{Level, Now, Out};
 use session::gate;
 use std::fmt::Display;
+use std::slice;
 use std::sync::Arc;
 use wire::reply::Protocol;
 
@@ -94,30 +96,30 @@ impl Relay {
         self.reply_in_parts(id, vec![Arc::from(header.as_bytes()), body], now, out);
     }
 
-    /// If the client of a long reply is ready for it, forwards its parts without a copy.
+    /// Passes a long reply on without a copy, if its client or a merger is ready for it.
     #[cold]
-    fn reply_in_parts(&mut self, id: LinkId, parts: Vec<Arc<[u8]>>, now: Now, out: &mut Out) {
+    fn reply_in_parts(&mut self, id: LinkId, parts: Pieces, now: Now, out: &mut Out) {
         self.clients.flush(out);
         let Some(link) = self.links.get_mut(id) else { return };
-        if let Some(request_id) = link.next_client_request()
-            && link.subscriber().is_none()
-            && let Some(client) = self.clients.get(request_id.client)
-            && client.replies.is_next(request_id)
-            && !self.retries.has(client.id.conn)
-        {
+        let request_id = link.next_client_request().filter(|request_id| {
+            link.subscriber().is_none() && !self.retries.has(request_id.client.conn)
+        });
+        let len = parts.iter().map(|part| part.len()).sum::<usize>();
+        if request_id.is_some_and(|request_id| self.clients.take_pieces(request_id, &parts, out)) {
             // The line ending takes the normal path and completes the request.
-            let mut left = parts.iter().map(|part| part.len()).sum::<usize>() - 2;
-            link.count_replies(0, left);
-            for part in parts {
-                let len = part.len().min(left);
-                out.queue_shared(client.id.conn, part, 0..len);
-                left -= len;
-            }
-            self.reply(id, b"\r\n", now, out);
+            link.count_replies(0, len - LINE_ENDING.len());
+            self.reply(id, LINE_ENDING, now, out);
         } else {
             self.reply(id, &parts.concat(), now, out);
         }
         self.clients.flush(out);
+    }
+
+    /// Delivers a reply that another thread has merged.
+    #[cold]
+    pub(super) fn merged_reply(&mut self, reply: &LongReply, now: Now, out: &mut Out) {
+        let is_sent = self.clients.take_pieces(reply.id, slice::from_ref(&reply.bytes), out);
+        self.deliver(reply.id, if is_sent { LINE_ENDING } else { &reply.bytes }, now, out);
     }
 
     #[inline]

@@ -6,7 +6,7 @@ use super::{Key, Outcome, key_at, read, reply_each, reply_entry, reply_id_and_fi
 use crate::command::args::{is, text};
 use crate::command::cost::SMALL_COUNT;
 use crate::command::{Block, Context, Data, Request, WakeCondition, timeout};
-use crate::stream::{Entry, Id, Log};
+use crate::stream::{Entry, Id, Log, Stream};
 use smallvec::SmallVec;
 use std::cell::Cell;
 use std::ops::Range;
@@ -234,17 +234,47 @@ fn least_idle(word: &[u8]) -> Result<u64, &'static str> {
     u64::try_from(idle).map_err(|_| "ERR min-idle-time must be a positive integer")
 }
 
-/// For each stream that a valid XREAD reads after a given ID: the argument with its key, that ID
-/// and the count. Returns `None` if a small count or a limit makes the reply short.
+/// An XREAD or XREADGROUP whose reply may be long.
+pub(in crate::command) struct LongReads<'r>(XreadOptions<'r>);
+
+/// Returns `None` if the request is invalid, or if a small count or a limit makes the reply short.
 pub(in crate::command) fn long_reads<'r>(
     request: &Request<'r>,
+    grouped: bool,
     now: u64,
-) -> Option<impl Iterator<Item = (usize, Id, usize)> + use<'r>> {
-    let options = XreadOptions::read(request.args, false, now).ok()?;
-    let count = options.count.min(options.budget.entries.unwrap_or(usize::MAX));
-    let ids = options.keys.clone().zip(&request.args[options.keys.end..]);
-    let reads = ids.filter_map(move |(key, id)| Some((key, arguments::id(id).ok()?, count)));
-    (count > SMALL_COUNT && options.budget.bytes.is_none()).then_some(reads)
+) -> Option<LongReads<'r>> {
+    let mut options = XreadOptions::read(request.args, grouped, now).ok()?;
+    options.count = options.count.min(options.budget.entries.unwrap_or(usize::MAX));
+    (options.count > SMALL_COUNT && options.budget.bytes.is_none()).then_some(LongReads(options))
+}
+
+impl LongReads<'_> {
+    /// Which arguments are keys.
+    pub(in crate::command) fn keys(&self) -> Range<usize> {
+        self.0.keys.clone()
+    }
+
+    /// Whether the delivered entries become pending.
+    pub(in crate::command) fn acknowledges(&self) -> bool {
+        self.0.acknowledges
+    }
+
+    /// About how many new entries the request reads from the stream of this argument.
+    pub(in crate::command) fn len(
+        &self,
+        request: &Request<'_>,
+        key_index: usize,
+        stream: &Stream,
+    ) -> Option<usize> {
+        let after = match (request.arg(key_index + self.0.keys.len()), self.0.member) {
+            (b">", Some([group, _])) => stream.groups().get(group)?.last_id,
+            (id, None) => arguments::id(id).ok()?,
+            _ => return None,
+        };
+        let len = stream.log.len().saturating_sub(stream.log.rank(after));
+        // The rank is not exact, and a request without entries may have to block.
+        stream.log.has_after(after).then_some(len.min(self.0.count))
+    }
 }
 
 pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) -> Outcome {

@@ -5,6 +5,7 @@ use super::{Context, Data, ErrorText};
 use crate::effects::Effects;
 use crate::events::Event;
 use crate::pack::Element;
+use crate::random::Random;
 use crate::set::SetRef;
 use crate::value::View;
 use crate::zset::{Limits, ZsetRef, new};
@@ -39,6 +40,20 @@ impl<'a> Source<'a> {
             Source::Nothing => None,
             Source::Sorted(sorted) => sorted.score(member),
             Source::Set(set) => set.contains(data.keyspace.hasher(), member).then_some(1.0),
+        }
+    }
+
+    /// A random member, if there is one.
+    pub(super) fn random(self, random: &mut Random) -> Option<Vec<u8>> {
+        match self {
+            Source::Nothing => None,
+            Source::Sorted(sorted) => {
+                let rank = random.below(sorted.len() as u64) as usize;
+                let mut found = None;
+                sorted.range(rank..rank + 1, false, |member, _| found = Some(member.to_vec()));
+                found
+            }
+            Source::Set(set) => set.random(|| random.number()).map(Element::to_vec),
         }
     }
 

@@ -29,6 +29,9 @@ pub(super) const PROXY_HOST: usize = 3;
 const SLOW_INCREMENT: &str =
     "redis.call('incrby',KEYS[1],5)for\ti=1,5e5\tdo\tend\treturn(redis.call('decrby',KEYS[1],4))";
 
+/// A script that is stopped at `script-time-limit`, and undone.
+const ENDLESS_INCREMENT: &str = "redis.call('incr',KEYS[1])while\ttrue\tdo\tend";
+
 /// LCS of two strings of this length runs in the background.
 const LONG_TEXT_LEN: i64 = 600;
 /// So does BITOP with this odd number of strings of this length.
@@ -72,8 +75,12 @@ enum Expected {
     Pushed,
     /// The oldest number in the queue.
     Popped,
-    /// This number.
+    /// This number, also as the only reply of a transaction.
     Number(i64),
+    /// As [`Expected::Incremented`], unless a suspension makes the script exceed its time limit.
+    IncrementedOrStopped,
+    /// The error of a script that has been undone.
+    Stopped,
 }
 
 /// Sends random requests, in pipelines of random length.
@@ -131,7 +138,10 @@ impl CountingClient {
             0 | 1 => add(format!("GET {key}"), Expected::Counter),
             2 => add(format!("SET {key} 0 NX"), Expected::Created),
             3 if self.counter.is_some_and(|counter| counter % 16 == 1) => {
-                add(format!("EVAL {SLOW_INCREMENT} 1 {key}"), Expected::Incremented);
+                add(format!("EVAL {SLOW_INCREMENT} 1 {key}"), Expected::IncrementedOrStopped);
+            }
+            3 if self.counter.is_some_and(|counter| counter % 128 == 7) => {
+                add(format!("EVAL {ENDLESS_INCREMENT} 1 {key}"), Expected::Stopped);
             }
             3 => add(
                 format!("EVAL return(redis.call('incr',KEYS[1])) 1 {key}"),
@@ -162,7 +172,14 @@ impl CountingClient {
                 let (mask, bits) = (format!("{{{key}}}mask"), format!("{{{key}}}bits"));
                 let (masks, bit) = (format!(" {mask}").repeat(MASKS), MASK_LEN * 8 - 1);
                 add(format!("SETBIT {mask} {bit} 1"), Expected::Number(0));
-                add(format!("BITOP XOR {bits} {bits}{masks}"), Expected::Number(MASK_LEN));
+                let write = format!("BITOP XOR {bits} {bits}{masks}");
+                if conn.rng.one_in(2) {
+                    add(write, Expected::Number(MASK_LEN));
+                } else {
+                    add("MULTI".into(), Expected::Status);
+                    add(write, Expected::Status);
+                    add("EXEC".into(), Expected::Number(MASK_LEN));
+                }
                 add(format!("GETBIT {bits} {bit}"), Expected::Number(1));
                 add(format!("DEL {mask} {bits}"), Expected::Number(2));
             }
@@ -200,8 +217,12 @@ impl CountingClient {
             (Expected::Status, Value::Simple(_))
             | (Expected::Pushed, Value::Integer(_))
             | (Expected::Executed { is_watched: true }, Value::Null) => true,
+            (Expected::Number(number), Value::Array(values)) => *values == [Value::Integer(number)],
             (Expected::Number(number), _) => *reply == Value::Integer(number),
-            (Expected::Incremented, _) => increment().as_ref() == Some(reply),
+            (Expected::Stopped | Expected::IncrementedOrStopped, _) if is_stopped(reply) => true,
+            (Expected::Incremented | Expected::IncrementedOrStopped, _) => {
+                increment().as_ref() == Some(reply)
+            }
             (Expected::Counter, Value::Null) => self.counter.is_none(),
             (Expected::Counter, _) => show(reply).parse().ok() == self.counter,
             (Expected::Created, Value::Null) => self.counter.is_some(),
@@ -234,6 +255,10 @@ impl CountingClient {
         conn.close();
         conn.wake_in(Span::millis(500));
     }
+}
+
+fn is_stopped(reply: &Value) -> bool {
+    matches!(reply, Value::Error(_)) && show(reply).contains("its writes were undone")
 }
 
 impl Client for CountingClient {
@@ -270,7 +295,7 @@ impl Client for CountingClient {
         conn.answered();
         if conn.is_down() {
             return;
-        } else if matches!(reply, Value::Error(_)) {
+        } else if matches!(reply, Value::Error(_)) && !is_stopped(reply) {
             return self.give_up(&format!("gets {}", show(reply)), conn);
         }
         let expected = self.unanswered.pop_front();

@@ -230,6 +230,8 @@ impl Site {
             ("port", PORT.to_string()),
             ("proxy-port", PROXY_PORT.to_string()),
             ("protected-mode", "no".into()),
+            // A script's time slice takes far more real time than virtual time.
+            ("script-time-limit", "2".into()),
         ];
         let weaker: &[(&str, &str)] = match self.plan.persistence {
             Persistence::Always => &[],
