@@ -5,6 +5,7 @@ mod generation;
 mod held_replies;
 mod info;
 mod keeper_link;
+mod replica_work;
 mod replicas;
 mod requests;
 mod upstream;

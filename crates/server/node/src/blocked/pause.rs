@@ -17,17 +17,17 @@ pub(crate) struct Pause {
     demoted: bool,
     /// When [`hold::LEASE`] ends at the latest.
     lease_until: Option<Instant>,
-    /// Requests that wait for a short load, and not for the pause.
-    load: LoadWaiters,
+    /// These do not wait for the pause.
+    admission: AdmissionWaiters,
     /// Requests that wait for the end.
     postponed: Vec<DelayedRequest>,
 }
 
-/// Requests that wait for a short load.
+/// Requests that wait for a short load or for busy replicas, instead of being rejected.
 #[derive(Default)]
-pub(crate) struct LoadWaiters {
+pub(crate) struct AdmissionWaiters {
     /// Until when they may wait for the current load, once one has.
-    pub(crate) until: Option<Instant>,
+    pub(crate) load_deadline: Option<Instant>,
     pub(crate) requests: Vec<DelayedRequest>,
 }
 
@@ -202,15 +202,15 @@ impl Pause {
         self.postponed.len()
     }
 
-    /// The requests that wait for a short load.
-    pub(crate) fn load_waiters(&mut self) -> &mut LoadWaiters {
-        &mut self.load
+    /// The requests that wait instead of being rejected.
+    pub(crate) fn admission_waiters(&mut self) -> &mut AdmissionWaiters {
+        &mut self.admission
     }
 
     /// Removes a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.postponed.retain(|held| held.conn != conn);
-        self.load.requests.retain(|held| held.conn != conn);
+        self.admission.requests.retain(|held| held.conn != conn);
     }
 }
 

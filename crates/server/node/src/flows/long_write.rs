@@ -23,7 +23,7 @@ use wire::value::{self, Value};
 
 /// The primary.
 impl Node {
-    /// Starts the long command of a client's request, or makes the request wait for the current one.
+    /// Starts the long command of a client's request, or makes it wait for the current one.
     pub(crate) fn begin_long_write(
         &mut self,
         request: DelayedRequest,

@@ -3,6 +3,7 @@
 //! A reply waits behind an output barrier for the last [batch](authority::commit) that it has
 //! written or read.
 
+use super::replica_work::ReplicaWork;
 use crate::backpressure::Backpressure;
 use crate::recent_writes::RecentWrites;
 use authority::commit::Batches;
@@ -39,6 +40,7 @@ pub(crate) struct HeldReplies {
     /// When this node last continued after a stall.
     resumed: Instant,
     is_stuck: bool,
+    replica_work: ReplicaWork,
     pressure: Backpressure,
 }
 
@@ -57,6 +59,7 @@ impl Default for HeldReplies {
             last_iteration: Instant(0),
             resumed: Instant(0),
             is_stuck: false,
+            replica_work: ReplicaWork::default(),
             pressure: Backpressure::new(Awaited::HeldReplies, MAX_BYTES, warning),
         }
     }
@@ -73,6 +76,7 @@ impl HeldReplies {
     /// Starts or continues holding replies. Any data may be uncommitted, up to offset `end`.
     pub(crate) fn begin(&mut self, end: u64) {
         (self.is_on, self.end) = (true, end);
+        self.replica_work = ReplicaWork::default();
         self.record_change();
     }
 
@@ -184,6 +188,11 @@ impl HeldReplies {
 
 /// The end of an event-loop iteration.
 impl HeldReplies {
+    /// Whether the replicas may be too busy with a huge write to answer.
+    pub(crate) fn awaits_busy_replicas(&self, now: Instant) -> bool {
+        self.is_on && self.replica_work.explains_silence(now)
+    }
+
     /// Closes the iteration's batch at replication offset `end`. If the lease has expired since
     /// the iteration's reads were admitted, their replies wait for the next one.
     pub(crate) fn close_batch(&mut self, end: u64, has_lease: bool, now: Instant, out: &mut Out) {
@@ -198,7 +207,9 @@ impl HeldReplies {
         let written = end.saturating_sub(std::mem::replace(&mut self.end, end));
         if self.batches.is_open() {
             self.batches.retain(written);
+            self.replica_work.add(written, end, now);
         }
+        self.replica_work.end_iteration(now);
         self.batches.close(end, now);
         if self.batches.bytes() >= self.recent_burst(now) {
             self.burst = (self.batches.bytes(), now);
@@ -223,11 +234,17 @@ impl HeldReplies {
         out.committed(self.batches.ended());
     }
 
+    /// The in-sync replicas have applied everything up to this offset.
+    #[inline]
+    pub(crate) fn on_commit(&mut self, committed: u64, now: Instant) {
+        self.replica_work.on_commit(committed, now);
+    }
+
     /// Starts or ends the backpressure, and notices a batch that is stuck.
     pub(crate) fn update(&mut self, sessions: &mut Sessions, now: Instant, out: &mut Out) {
         // After its own stall, this node has yet to read the acknowledgements that have arrived.
         let has_listened = self.is_stuck || now.since(self.resumed) >= STUCK;
-        self.is_stuck = self.wait(now) >= STUCK && has_listened;
+        self.is_stuck = self.wait(now) >= STUCK && has_listened && !self.awaits_busy_replicas(now);
         self.pressure.update(self.batches.bytes(), sessions, out);
     }
 

@@ -104,7 +104,7 @@ impl Node {
             && !self.config.clients.standby
     }
 
-    pub(super) fn rejects_data_commands(&self, now: Now) -> bool {
+    pub(crate) fn rejects_data_commands(&self, now: Now) -> bool {
         self.active_gates & (gate::WRITE | gate::DATA | gate::LOADED) != 0
             || self.member.get().held.is_stuck()
             || !self.has_current_users(now)

@@ -280,6 +280,7 @@ impl Node {
         let Member { lossless, held, .. } = self.member.get_mut();
         if let Some(tenure) = lossless.tenure().filter(|_| lossless.is_serving()) {
             held.release(tenure.committed(), tenure.may_write(min_replicas), out);
+            held.on_commit(tenure.committed().unwrap_or_default(), now.mono);
         }
         held.update(&mut self.sessions, now.mono, out);
         if let Some(clustering) = &mut self.clustering {

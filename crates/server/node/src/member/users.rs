@@ -246,6 +246,9 @@ impl Node {
         let is_doubted = !is_diagnostic(spec, args) && self.doubts(session, now);
         let is_early_login = login_user(spec.id, args)
             .is_some_and(|user| !self.trusts_users(now) && !is_own_user(&self.config, user));
+        if is_doubted && self.await_busy_replicas(session, call, cx) {
+            return true;
+        }
         if (is_doubted || is_early_login)
             && self.scripting.paused().is_none()
             && self.member.get_mut().verification.may_wait(now.mono)

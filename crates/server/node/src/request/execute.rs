@@ -134,6 +134,7 @@ impl Node {
             Err(_) if admission::reject_http(call.request.args[0], session, cx.out) => return,
             Err(_) if accepts_notifications(session, call, cx) => return,
             Err(refused) if self.await_short_load(&refused, session, call, cx.now) => return,
+            Err(_) if self.await_busy_replicas(session, call, cx) => return,
             Err(refused) => return self.refuse(session, call, &refused, cx),
         };
         session.activity.last = Some(spec.id);

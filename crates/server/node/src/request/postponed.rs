@@ -1,4 +1,5 @@
-//! Postponed requests: they wait for the end of a pause, a migration or a short load.
+//! Postponed requests: they wait for the end of a pause, a migration or a short load, or for
+//! replicas that are applying a huge write.
 
 use super::admit::{CommandRejection, LOADING};
 use super::execute::counted_command;
@@ -34,15 +35,46 @@ impl Node {
         else {
             return false;
         };
-        self.pause.load_waiters().until.get_or_insert(now.mono + SHORT_LOAD_TIMEOUT);
+        self.pause.admission_waiters().load_deadline.get_or_insert(now.mono + SHORT_LOAD_TIMEOUT);
         let held = self.keep(spec, session, call, Awaited::Pause);
-        self.pause.load_waiters().requests.push(held);
+        self.pause.admission_waiters().requests.push(held);
         true
+    }
+
+    /// Postpones a request that would be rejected while the replicas apply a huge write. On Redis,
+    /// the other clients of such a write only wait too. Returns whether it did.
+    #[cold]
+    pub(crate) fn await_busy_replicas(
+        &mut self,
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) -> bool {
+        let is_application_work = |spec: &&Command| {
+            self.specs[spec.id as usize].demands & gate::LIMITED != 0 || spec.id == CommandId::Exec
+        };
+        let may_wait = session.is_authenticated()
+            && !self.blocking.is_serving()
+            && self.is_waiting_for_replicas(cx.now);
+        let Some(spec) = counted_command(call).filter(|spec| may_wait && is_application_work(spec))
+        else {
+            return false;
+        };
+        let held = self.keep_before_end(spec, session, call, Awaited::Pause, cx.out);
+        self.pause.admission_waiters().requests.push(held);
+        true
+    }
+
+    fn is_waiting_for_replicas(&self, now: Now) -> bool {
+        self.member.held().is_some_and(|held| held.awaits_busy_replicas(now.mono))
+            && self.role.is_primary()
+            && self.rejects_data_commands(now)
     }
 
     fn is_in_short_load(&mut self, now: Now) -> bool {
         let is_small = self.load_size().is_some_and(|size| size <= SHORT_LOAD_BYTES);
-        let is_in_time = self.pause.load_waiters().until.is_none_or(|until| now.mono < until);
+        let is_in_time =
+            self.pause.admission_waiters().load_deadline.is_none_or(|until| now.mono < until);
         is_small && is_in_time && self.config.rdb.key_load_delay == 0
     }
 
@@ -55,8 +87,8 @@ impl Node {
 
     /// Has the requests that waited for a load run in the next iteration, once it has ended.
     pub(crate) fn end_short_load(&mut self, out: &mut Out) {
-        if self.pause.load_waiters().until.is_some() && self.load_size().is_none() {
-            self.pause.load_waiters().until = None;
+        if self.pause.admission_waiters().load_deadline.is_some() && self.load_size().is_none() {
+            self.pause.admission_waiters().load_deadline = None;
             out.more_work(100);
         }
     }
@@ -205,8 +237,11 @@ impl Node {
 
     /// Runs the postponed requests whose load or pause has ended.
     pub(crate) fn run_postponed(&mut self, now: Now, out: &mut Out) {
-        if !self.pause.load_waiters().requests.is_empty() && !self.is_in_short_load(now) {
-            for held in std::mem::take(&mut self.pause.load_waiters().requests) {
+        if !self.pause.admission_waiters().requests.is_empty()
+            && !self.is_in_short_load(now)
+            && !self.is_waiting_for_replicas(now)
+        {
+            for held in std::mem::take(&mut self.pause.admission_waiters().requests) {
                 self.run_held(&held, Awaited::Pause, now, out);
             }
         }

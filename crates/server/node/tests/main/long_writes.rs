@@ -1,6 +1,6 @@
 //! Writes of many elements, which are computed on another thread and installed in one step.
 
-use crate::deployment::{Client, Deployment, line, replies, say};
+use crate::deployment::{Client, Deployment, line, replies, request, say};
 use machine::Span;
 
 /// Enough elements for a long write.
@@ -299,5 +299,39 @@ fn a_huge_value_reaches_the_replica_and_the_aof() {
         d.restart(server);
         d.wait(server, "loading", "0");
         assert_eq!(d.ask(server, "DEBUG DIGEST"), digest);
+    }
+}
+
+/// Suspends both replicas, sends a write of this many megabytes, and lets four seconds pass.
+/// Returns new clients that have then sent a read, a read of that key, a write and a transaction.
+fn clients_behind_silent_replicas(d: &mut Deployment, megabytes: usize) -> [Client; 4] {
+    d.world.pause(d.machines[1]);
+    d.world.pause(d.machines[2]);
+    d.send(0, request(&[b"SET", b"huge", &vec![b'x'; (megabytes << 20) + 1]]));
+    d.world.run_for(Span::secs(4));
+    let inputs = ["GET other", "STRLEN huge", "INCR n", "MULTI; GET other; EXEC"];
+    let clients = inputs.map(|input| d.send(0, input.split("; ").flat_map(line).collect()));
+    d.world.run_for(Span::millis(100));
+    clients
+}
+
+#[test]
+fn clients_wait_while_the_replicas_apply_a_huge_write() {
+    let mut d = Deployment::replica_set();
+    let clients = clients_behind_silent_replicas(&mut d, 20);
+    d.world.resume(d.machines[1]);
+    d.world.resume(d.machines[2]);
+    d.world.run_for(Span::secs(3));
+    let last_replies = clients.map(|client| replies(&client).pop().unwrap());
+    assert_eq!(last_replies, ["(null)", ":20971521", ":1", "(null)"]);
+}
+
+#[test]
+fn they_get_errors_once_the_write_does_not_explain_the_silence() {
+    for (megabytes, seconds) in [(0, 1), (20, 3)] {
+        let mut d = Deployment::replica_set();
+        let [reader, ..] = clients_behind_silent_replicas(&mut d, megabytes);
+        d.world.run_for(Span::secs(seconds));
+        assert!(replies(&reader).pop().is_some_and(|reply| reply.starts_with('-')), "{megabytes}");
     }
 }

@@ -144,8 +144,8 @@ impl Clients {
         client.waits && client.replies.is_empty()
     }
 
-    /// Sends a long reply except for its [`LINE_ENDING`], or gives it to its merger. Returns false if
-    /// the client waits for an earlier reply.
+    /// Sends a long reply except for its [`LINE_ENDING`], or gives it to its merger. Returns false
+    /// if the client waits for an earlier reply.
     pub(crate) fn take_pieces(
         &mut self,
         id: RequestId,
