@@ -92,7 +92,7 @@ fn the_size_of_a_result_decides_whether_sets_may_be_combined() {
 
 #[test]
 fn a_delivery_that_cannot_fit_is_refused_and_a_part_of_it_is_not() {
-    let mut d = Deployment::with(1, 1, |config| config.set_usable_memory(10 << 20));
+    let mut d = Deployment::with(1, 1, |config| config.set_usable_memory(5 << 20));
     let fill = format!("for i = 1, {LEN} do redis.call('xadd', 'x', i, 'f', 'v') end");
     d.ask_words(0, &[b"EVAL", fill.as_bytes(), b"0"]);
     d.ask(0, "XGROUP CREATE x g 0");

@@ -335,3 +335,21 @@ fn they_get_errors_once_the_write_does_not_explain_the_silence() {
         assert!(replies(&reader).pop().is_some_and(|reply| reply.starts_with('-')), "{megabytes}");
     }
 }
+
+#[test]
+fn a_replica_gets_many_deliveries_in_few_commands() {
+    let mut d = Deployment::pair(1, |_| {});
+    d.ask_words(0, &[b"EVAL", b"for i = 1, 2500 do redis.call('xadd', 'x', i, 'f', i) end", b"0"]);
+    d.ask_all(0, &["XGROUP CREATE x g 0", "XREADGROUP GROUP g first STREAMS x >"]);
+    d.world.run_for(Span::millis(100));
+    assert!(d.info(1, "cmdstat_xclaim").starts_with("calls=103,"));
+    d.ask_all(0, &["XCLAIM x g other 0 700", "XDEL x 900 1500"]);
+    d.ask_all(0, &["XAUTOCLAIM x g second 0 0 COUNT 2000", "XREADGROUP GROUP g first STREAMS x 0"]);
+    d.world.run_for(Span::millis(100));
+    // The consumers' times follow the pending entries, and are each server's own.
+    let [primary, replica] = [0, 1].map(|server| {
+        let state = d.ask(server, "XINFO STREAM x FULL COUNT 0");
+        state.split_once(" consumers ").unwrap().0.to_owned()
+    });
+    assert!(primary == replica && primary.contains(" pel-count :2498 "));
+}

@@ -38,7 +38,7 @@ pub(super) fn put(key: &[u8], log: &Log, part: Part<'_>, is_deleted: bool, out: 
             emit(&[b"XGROUP", b"CREATE", key, name, &last, b"ENTRIESREAD", &read]);
         }
         Part::Pending(_, _, Pending { consumer: None, .. }) => {}
-        Part::Pending(group, id, pending) => pending.as_claim([key, group], id, Id::MIN, emit),
+        Part::Pending(group, id, pending) => pending.as_claim([key, group], &[id], Id::MIN, emit),
         Part::Consumer([group, name], _) => emit(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
         Part::Released(group, id, pending) => {
             let (id, count) = (&id.text(), &digits(pending.count as i64));

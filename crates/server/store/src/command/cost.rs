@@ -35,9 +35,9 @@ const SEARCHED_PER_ELEMENT: usize = 16;
 const LONG_SEARCH: usize = 500_000;
 /// The elements at one end of a list among which a search counts as short.
 const NEAR_END: usize = 256;
-/// What XREADGROUP needs for each entry that it delivers: a pending entry, and an XCLAIM in the
+/// What XREADGROUP needs for each entry that it delivers: a pending entry, and its ID in the
 /// effects, the backlog and the AOF buffer.
-const DELIVERY_BYTES: usize = 512;
+const DELIVERY_BYTES: usize = 160;
 /// A request with at most this count is short, whatever its keys hold.
 pub(super) const SMALL_COUNT: usize = 1000;
 

@@ -2,6 +2,7 @@
 
 use super::ordered_map::{HeapSize, OrderedMap};
 use super::{Id, Log};
+use smallvec::SmallVec;
 use triomphe::Arc;
 
 /// A group or consumer name.
@@ -121,34 +122,30 @@ impl Pending {
         self.count.saturating_add(1).min(Pending::MAX_COUNT)
     }
 
-    /// Passes `emit` the XCLAIM that recreates this entry and advances the group to `last_id`.
+    /// Passes `emit` the XCLAIM that recreates such entries and advances the group to `last_id`.
     pub(crate) fn as_claim(
         &self,
         [key, group]: [&[u8]; 2],
-        id: Id,
+        ids: &[Id],
         last_id: Id,
         emit: impl FnOnce(&[&[u8]]),
     ) {
         let [mut time, mut count] = [itoa::Buffer::new(); 2];
         let time = time.format(self.delivered() as i64).as_bytes();
         let count = count.format(self.count as i64).as_bytes();
-        let (name, id, last) = (self.owner(), &id.text(), &last_id.text());
-        emit(&[
-            b"XCLAIM",
-            key,
-            group,
-            name,
-            b"0",
-            id,
-            b"TIME",
-            time,
-            b"RETRYCOUNT",
-            count,
-            b"FORCE",
-            b"JUSTID",
-            b"LASTID",
-            last,
-        ]);
+        let texts: SmallVec<_, 1> = ids.iter().map(|id| id.text()).collect();
+        let last = last_id.text();
+        let mut words = SmallVec::<&[u8], 14>::new();
+        words.extend([b"XCLAIM", key, group, self.owner(), b"0"]);
+        words.extend(texts.iter().map(|text| &text[..]));
+        words.extend([b"TIME", time, b"RETRYCOUNT", count, b"FORCE", b"JUSTID", b"LASTID", &last]);
+        emit(&words);
+    }
+
+    /// Whether one XCLAIM can recreate both entries.
+    pub(crate) fn has_same_claim(&self, other: &Pending) -> bool {
+        (self.owner(), self.delivered(), self.count)
+            == (other.owner(), other.delivered(), other.count)
     }
 }
 

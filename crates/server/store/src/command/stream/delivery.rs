@@ -6,6 +6,11 @@ use crate::effects::Effects;
 use crate::events::Event;
 use crate::stream::{Group, Id, Log, Name, Pending};
 
+/// The first deliveries of a command get an XCLAIM each, as in Redis.
+const SINGLE_CLAIMS: usize = 100;
+/// Further ones share an XCLAIM, which takes a tenth of the bytes.
+const MAX_IDS_PER_CLAIM: usize = 1000;
+
 /// The group and consumer that one command delivers to.
 pub(super) struct Delivery<'d> {
     pub(super) group: &'d mut Group,
@@ -18,6 +23,9 @@ pub(super) struct Delivery<'d> {
     /// Whether replicas know the consumer, and the group state last propagated.
     consumer_propagated: bool,
     propagated: (Id, Option<u64>),
+    claims: usize,
+    /// The deliveries that have not been propagated yet, and what they have in common.
+    batch: Option<(Pending, Vec<Id>)>,
 }
 
 /// Runs `work` for a consumer of an existing group, creating the consumer if needed.
@@ -40,8 +48,11 @@ pub(super) fn visit(
             effects,
             consumer_propagated: !new,
             propagated: previous,
+            claims: 0,
+            batch: None,
         };
         work(&mut delivery);
+        delivery.propagate_batch();
         delivery.propagate_group_state();
         new
     });
@@ -70,6 +81,7 @@ impl Delivery<'_> {
     pub(super) fn forget(&mut self, id: Id) {
         match self.group.acknowledge(id) {
             Some(Pending { consumer: None, .. }) => {
+                self.propagate_batch();
                 self.effects.command(1, &[b"XACK", self.names[0], self.names[1], &id.text()]);
             }
             Some(pending) => self.propagate_claim(id, &pending),
@@ -82,8 +94,27 @@ impl Delivery<'_> {
         if !self.effects.is_recording() {
             return self.effects.verbatim(1);
         }
-        let emit = |words: &[&[u8]]| self.effects.command(1, words);
-        pending.as_claim(self.names, id, self.group.last_id, emit);
+        self.claims += 1;
+        if self.claims <= SINGLE_CLAIMS {
+            let emit = |words: &[&[u8]]| self.effects.command(1, words);
+            return pending.as_claim(self.names, &[id], self.group.last_id, emit);
+        }
+        match &mut self.batch {
+            Some((same, ids)) if same.has_same_claim(pending) && ids.len() < MAX_IDS_PER_CLAIM => {
+                ids.push(id);
+            }
+            _ => {
+                self.propagate_batch();
+                self.batch = Some((pending.clone(), vec![id]));
+            }
+        }
+    }
+
+    fn propagate_batch(&mut self) {
+        if let Some((pending, ids)) = self.batch.take() {
+            let emit = |words: &[&[u8]]| self.effects.command(ids.len() as u64, words);
+            pending.as_claim(self.names, &ids, self.propagated.0, emit);
+        }
     }
 
     fn propagate_group_state(self) {
