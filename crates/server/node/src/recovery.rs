@@ -680,6 +680,14 @@ impl Recovery {
         Task::EndCopy(if complete { "lost writes were copied" } else { "the copy failed" })
     }
 
+    /// This node could not store a snapshot. That says nothing about the replica, whose writes it
+    /// must not give up for a full disk of its own.
+    pub(crate) fn on_disk_error(&mut self) {
+        if let Stage::Copying(transfer) = &mut self.stage {
+            transfer.attempts = 0;
+        }
+    }
+
     /// Lets replicas from which a copy has failed be tried again.
     pub(crate) fn retry_copies(&mut self) {
         if let (Stage::Waiting(_), Some(attempt)) = (&self.stage, &mut self.attempt) {

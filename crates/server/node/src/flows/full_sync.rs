@@ -240,6 +240,7 @@ impl Node {
                          <-> REPLICA synchronization: {why}"
                     ),
                 );
+                self.recovery.on_disk_error();
                 self.drop_link(now, out);
             }
         }

@@ -212,18 +212,22 @@ impl Node {
         }
     }
 
-    /// Undoes an adoption that a failover has interrupted before there was a shard. As a member,
-    /// this server would refuse to replicate from its successor, which the manager has to adopt.
+    /// Undoes an adoption that a failover has interrupted before the shard had a second copy. As a
+    /// member, this server would refuse to replicate from its successor, which has to be adopted.
     fn check_adoption(&mut self, own: &Report, now: Now, out: &mut Out) {
         let manager = &self.member.get().manager;
         let is_primary = |node: &Report| node.replication.has_data && !node.replication.is_replica;
         let peers = || manager.reports().map(|(_, peer)| peer).filter(|peer| peer.run != own.run);
+        let has_no_shard = !self.member.is_enrolled() && manager.reaches_all_peers();
+        // The successor does not count as reached then, because its data is not the shard's.
+        let has_lost_only_copy = own.lossless.copies.len() == 1
+            && !own.lossless.is_in_sync
+            && self.member.get().lossless.protocol().is_deserted(now.mono);
         let is_interrupted = self.is_member()
             && self.clustering.is_none()
-            && !self.member.is_enrolled()
+            && (has_no_shard || has_lost_only_copy)
             && !self.is_superseded()
             && is_primary(own)
-            && manager.reaches_all_peers()
             && peers().all(|peer| peer.deployment.is_none())
             && peers().any(is_primary);
         if is_interrupted {
