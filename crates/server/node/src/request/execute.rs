@@ -348,6 +348,11 @@ impl Node {
         session: &Session,
         demands: u32,
     ) -> Result<(), CommandRejection> {
+        // A command that is only being queued comes here too.
+        let closed = session.closed_gates | self.active_gates | gate::PROTECTED;
+        if closed & demands & !(gate::QUEUED | gate::ALL) == 0 {
+            return Ok(());
+        }
         let denied = self.config.admission.check(demands, session).err().map(GateError::Fixed);
         let refusal = || admit::refusal(session, self.active_gates, demands, self.reasons());
         Err(CommandRejection::Error(match denied.or_else(refusal) {
@@ -691,7 +696,9 @@ impl Node {
             self.note_login(session, cx.now);
             self.keep_login(id, args, session);
         }
-        if self.note_identity(session, cx.out)
+        // These frequent commands change neither the user nor the name.
+        if !matches!(id, CommandId::Multi | CommandId::Exec | CommandId::Ping)
+            && self.note_identity(session, cx.out)
             && let Err(error) = self.admit_login(session, cx.out)
         {
             self.discard_reply(start, cx);
