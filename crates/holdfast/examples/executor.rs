@@ -105,6 +105,7 @@ impl Executor {
         self.call(Event::Started);
         let (mut listener, mut actions) = (None, Vec::new());
         while self.out.has_actions() {
+            self.out.take_host();
             self.out.take_actions(&mut actions);
             for action in actions.drain(..) {
                 match action {

@@ -205,6 +205,8 @@ pub(crate) fn serve(
         address: RELAY,
         tls: tls.context.clone(),
         io_threads: endpoints.io_threads,
+        // Each client may have a connection to a server too.
+        max_connections: files.min(2 * u64::from(clients)) as usize,
         ..driver::Options::default()
     };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;

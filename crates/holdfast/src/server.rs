@@ -30,7 +30,6 @@ use node::{FreshStart, Node, Setup};
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::Duration;
 
 const USAGE: &str = "\
 Usage: holdfast server [redis.conf] [--directive value ...]
@@ -286,7 +285,6 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         log()?(Level::Warning, "Configured to not listen anywhere, exiting.");
         return Ok(1);
     }
-    let keepalive = config.clients.keepalive;
     let starter = Starter::new(&post, &tls, &logs);
     let proxy = proxy_files.map(|files| starter.start(&config, files));
     let proxy = proxy.transpose().inspect_err(warn)?;
@@ -299,7 +297,6 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         .with_lease_keeper(lease_keeper::prepare(&post, tls.clone(), log()?));
     let supervisor = supervisor::Supervisor::new(&logs.process.system.supervised).loading();
     let options = Options {
-        keepalive: (keepalive > 0).then(|| Duration::from_secs(keepalive)),
         ready: Box::new(move || supervisor.ready()),
         ..driver_options(&logs, &post, &tls)?
     };

@@ -21,6 +21,8 @@ impl Process {
         if !self.out.has_actions() {
             return;
         }
+        // A simulated process has no such settings.
+        self.out.take_host();
         let mut actions = Vec::new();
         self.out.take_actions(&mut actions);
         for action in actions {

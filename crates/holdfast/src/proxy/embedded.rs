@@ -89,8 +89,14 @@ pub(super) fn start(
     })
     .with_read_port(read_port)
     .with_tls_to_servers(transport.connects_with_tls);
-    let options =
-        driver::Options { log, mailboxes: post, address: PROXY, tls, ..driver::Options::default() };
+    let options = driver::Options {
+        log,
+        mailboxes: post,
+        address: PROXY,
+        tls,
+        max_connections: files as usize,
+        ..driver::Options::default()
+    };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
     let run = move || {
         driver::allocator::excluded(|| {

@@ -37,8 +37,15 @@ pub(crate) fn start(
     (post, tls): (Mailboxes, TlsContext),
     log: LogSink,
 ) -> std::io::Result<()> {
-    let options =
-        Options { log, mailboxes: post, address: FORWARDER, io_threads, tls, ..Options::default() };
+    let options = Options {
+        log,
+        mailboxes: post,
+        address: FORWARDER,
+        io_threads,
+        tls,
+        max_connections: 2 * setup.clients,
+        ..Options::default()
+    };
     let mut driver = Driver::new(Forwarder::new(setup), options)?;
     thread::Builder::new().name("forwarder".into()).spawn(move || {
         driver::allocator::counted(|| {

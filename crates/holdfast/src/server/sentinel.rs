@@ -75,6 +75,7 @@ pub(crate) fn run(
         memory: Some(driver::allocator::ALLOCATOR),
         signals: true,
         tls: context,
+        max_connections: config.admission.max_clients as usize,
         children: ChildOptions { private_variables: PRIVATE_VARIABLES, reap_orphans: true },
         ..Options::default()
     };

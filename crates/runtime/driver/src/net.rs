@@ -98,6 +98,9 @@ pub(crate) fn connecting_local(path: &str) -> Result<OwnedFd, Errno> {
     }
 }
 
+/// The TCP keepalive time until the state machine sets one.
+pub(crate) const DEFAULT_KEEPALIVE: Duration = Duration::from_secs(300);
+
 /// Sets TCP_NODELAY and TCP keepalive.
 pub(crate) fn tune(fd: impl AsFd, keepalive: Option<Duration>) {
     let fd = fd.as_fd();

@@ -5,7 +5,6 @@ use machine::{Address, Level};
 use std::io;
 use std::net::{IpAddr, TcpListener};
 use std::path::PathBuf;
-use std::time::Duration;
 
 /// Takes log lines.
 pub type LogSink = Box<dyn FnMut(Level, &str) + Send>;
@@ -50,8 +49,9 @@ pub struct Options {
     pub dir: Option<PathBuf>,
     /// Whether SIGINT and SIGTERM become events of this machine.
     pub signals: bool,
-    /// TCP keepalive time; `None` disables it. The state machine may change it.
-    pub keepalive: Option<Duration>,
+    /// The limit on connections, including TLS handshakes and the connections in tunnels, until the
+    /// state machine sets one.
+    pub max_connections: usize,
     /// Additional addresses to bind for each TCP listener, and whether each is required. An
     /// optional address that the host lacks is skipped.
     pub extra_bind: Vec<(IpAddr, bool)>,
@@ -77,7 +77,7 @@ impl Default for Options {
             address: Address(0),
             dir: Some(PathBuf::new()),
             signals: false,
-            keepalive: Some(Duration::from_secs(300)),
+            max_connections: 4096,
             extra_bind: Vec::new(),
             io_threads: 1,
             children: ChildOptions::default(),

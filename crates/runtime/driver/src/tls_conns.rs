@@ -13,9 +13,8 @@ use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use tls::Context;
 
-/// The limit on connections and handshakes, until the state machine sets one.
-const DEFAULT_MAX_CONNECTIONS: usize = 4096;
-/// Handshakes allowed beyond that limit, so that a client can be told that the server is full.
+/// Handshakes allowed beyond the limit on connections, so that a client can be told that the server
+/// is full.
 const MIN_PENDING: usize = 16;
 /// A client that opens thousands of connections at once needs many seconds for its own side.
 const INCOMING_TIMEOUT: Span = Span::secs(30);
@@ -45,14 +44,14 @@ struct HandshakeQueue {
 }
 
 impl TlsConns {
-    pub(crate) fn new(context: Context, notifier: Notifier) -> Self {
+    pub(crate) fn new(context: Context, notifier: Notifier, max_connections: usize) -> Self {
         TlsConns {
             context,
             notifier,
             incoming: HandshakeQueue::default(),
             outgoing: HandshakeQueue::default(),
             finished: VecDeque::new(),
-            max_connections: DEFAULT_MAX_CONNECTIONS,
+            max_connections,
         }
     }
 }

@@ -315,7 +315,7 @@ impl Node {
     fn start(&mut self, now: Now, out: &mut Out) {
         self.started = now.mono;
         self.set_log_level(out);
-        out.act(Action::SetIoThreads { count: self.config.clients.io_threads });
+        self.configure_driver(None, out);
         self.statistics.set_rate(out.ticks_per_second());
         self.set_slow_ticks();
         self.memory.start(Memory::used(&self.data.keyspace, out));

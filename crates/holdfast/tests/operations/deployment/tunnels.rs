@@ -2,6 +2,8 @@
 
 use super::exactly_once::{Fault, SPARE, replace_primary, start};
 use std::collections::BTreeSet;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use testkit::client::{Client, request, requests};
 use testkit::deployment::{Deployment, connect, expect};
 use testkit::wait_until;
@@ -150,4 +152,22 @@ fn only_a_new_connection_becomes_a_tunnel_and_a_request_ends_it() {
     client.send(&requests(["SET k v"]));
     assert_eq!(client.rest(), "");
     expect(port, "DBSIZE", "0");
+}
+
+#[test]
+fn a_tunnel_takes_thousands_of_clients_without_a_config_set() {
+    const OPEN: u8 = 1;
+    const ACCEPT: u8 = 2;
+    let frames = |kind: u8| {
+        let frame = |id: u32| [[kind, 0, 0, 0], id.to_be_bytes()].concat();
+        Vec::from_iter((1..=5000).flat_map(frame))
+    };
+    let set = Deployment::start(3, LONG_LEASE);
+    let mut tunnel = TcpStream::connect(("127.0.0.1", set.servers[set.primary()].port)).unwrap();
+    tunnel.write_all(&requests([TUNNEL])).unwrap();
+    tunnel.read_exact(&mut [0; b":1\r\n".len()]).unwrap();
+    tunnel.write_all(&frames(OPEN)).unwrap();
+    let mut answers = frames(0);
+    tunnel.read_exact(&mut answers).unwrap();
+    assert!(answers == frames(ACCEPT));
 }

@@ -53,15 +53,7 @@ impl Node {
         self.set_slow_ticks();
         self.apply_memory_config(changed, out);
         self.set_log_level(out);
-        let (clients, reserved) = (&self.config.clients, self.reserved_connections());
-        out.act(Action::SetIoThreads { count: clients.io_threads });
-        out.set_host(HostSettings {
-            keepalive: (clients.keepalive > 0).then(|| Span::secs(clients.keepalive)),
-            crash_log: self.config.process.crash_log,
-            log_format: self.config.process.log_format,
-            connections: self.config.admission.max_clients.saturating_add(reserved),
-            title: retitled.then(|| config::title(&self.config)),
-        });
+        self.configure_driver(retitled.then(|| config::title(&self.config)), out);
         self.stream.set_limit(self.config.repl_backlog_size);
         self.reconfigure_member(out);
         self.send_settings(out);
@@ -77,6 +69,19 @@ impl Node {
         if other_score {
             self.adjust_oom(out);
         }
+    }
+
+    /// Applies the directives that the driver implements, and a new process title if there is one.
+    pub(crate) fn configure_driver(&self, title: Option<String>, out: &mut Out) {
+        let (clients, reserved) = (&self.config.clients, self.reserved_connections());
+        out.act(Action::SetIoThreads { count: clients.io_threads });
+        out.set_host(HostSettings {
+            keepalive: (clients.keepalive > 0).then(|| Span::secs(clients.keepalive)),
+            crash_log: self.config.process.crash_log,
+            log_format: self.config.process.log_format,
+            connections: self.config.admission.max_clients.saturating_add(reserved),
+            title,
+        });
     }
 
     /// Applies `loglevel`.
