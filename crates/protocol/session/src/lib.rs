@@ -9,6 +9,7 @@ pub mod acl;
 pub mod admission;
 mod client;
 mod client_filter;
+mod client_settings;
 mod client_tracking;
 mod connection;
 mod deferred;
@@ -29,6 +30,7 @@ mod transaction;
 pub use admission::{Admission, Allowed};
 pub use client::{ClientStats, ClientType, client_info, describe};
 pub use client_filter::ClientFilter;
+pub use client_settings::ClientSettings;
 pub use client_tracking::track;
 pub use connection::{
     Handled, Mode, ServerContext, connection_command, hello_options, unknown_command,

@@ -1,21 +1,24 @@
 //! What a forwarded client has set up on its server, so that it can continue on another one.
 //!
-//! A client can be moved while no request is unanswered, and all of its state on the server comes
-//! from commands that can be repeated, such as AUTH and SELECT.
+//! A client can be moved while no request is unanswered, and its [`ClientSettings`] are all of its
+//! state on the server.
 
 use crate::maintenance::is_redis_py;
 use crate::reads::is_replica_read;
 pub(crate) use crate::subscriber::Disconnect;
 use crate::subscriber::Subscriber;
 use connector::is_blocking_pop;
+use session::ClientSettings;
 use session::gate::is_subscription;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use wire::command::{self, Command, CommandId, Group, flag};
 use wire::maintenance::Notifications;
 use wire::reply_scanner::StreamScanner;
+use wire::request::find_request;
 use wire::resumable::Notice;
 
-/// The most bytes of commands that are kept to be repeated.
+/// The most bytes of a request that changes the settings, and of the collections among them.
 const MAX_SETUP: usize = 8 << 10;
 /// The most unanswered requests that may change the state.
 const MAX_CHANGES: usize = 16_384;
@@ -28,7 +31,7 @@ pub(crate) const INVALIDATE_ALL: &[u8] = b">2\r\n$10\r\ninvalidate\r\n_\r\n";
 /// What a request does to the state, unless it fails.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Change {
-    /// It has to be repeated on the next server.
+    /// It changes the settings.
     Setup(CommandId, Vec<u8>),
     Multi,
     Exec,
@@ -56,9 +59,8 @@ pub(crate) struct ClientState {
     answered: u64,
     /// The unanswered requests that change the state, by their number.
     changes: VecDeque<(u64, Change)>,
-    setup: Vec<(CommandId, Vec<u8>)>,
-    /// Counts the changes of `setup`.
-    setup_version: u64,
+    /// A connection that has been given these settings keeps a reference, to notice a change.
+    settings: Arc<ClientSettings>,
     /// READONLY: its reads may go to a replica.
     prefers_replica: bool,
     /// How many repeated commands the new server has yet to answer.
@@ -73,8 +75,6 @@ pub(crate) struct ClientState {
     /// The servers of a replica set share their script cache, so SCRIPT LOAD need not be repeated.
     is_in_replica_set: bool,
     is_watching: bool,
-    /// It has sent CLIENT TRACKING, so invalidations arrive between its replies.
-    is_tracking: bool,
     /// Present once the server has been asked for frames. Those continue if the client is pinned.
     subscriber: Option<Box<Subscriber>>,
     has_moved: bool,
@@ -98,10 +98,10 @@ impl ClientState {
         self.can_wait() && !self.awaits_replies()
     }
 
-    /// Whether another server could run the client's next request, given its [`Self::setup`].
+    /// Whether another server could run the client's next request, given its [`Self::settings`].
     pub(crate) fn may_read_elsewhere(&self) -> bool {
         let is_bound =
-            self.is_pinned || self.in_transaction || self.is_watching || self.is_tracking;
+            self.is_pinned || self.in_transaction || self.is_watching || self.is_tracking();
         !is_bound && self.requests.is_idle() && self.subscriber.is_none()
     }
 
@@ -111,9 +111,10 @@ impl ClientState {
         !self.is_pinned && (!is_answered || self.is_repeating())
     }
 
+    /// RESET would end the mode in which a replica answers only while it is in sync.
     #[inline]
     pub(crate) fn prefers_replica(&self) -> bool {
-        self.prefers_replica && !self.is_pinned
+        self.prefers_replica && !self.is_pinned && !self.settings.is_reset()
     }
 
     /// The client begins as if it had sent READONLY.
@@ -126,9 +127,8 @@ impl ClientState {
         self.prefers_replica() && find_command(request).is_some_and(is_replica_read)
     }
 
-    /// The commands that give another server the client's state, and their version.
-    pub(crate) fn setup(&self) -> (u64, impl Iterator<Item = &[u8]>) {
-        (self.setup_version, self.setup.iter().map(|(_, request)| &request[..]))
+    pub(crate) fn settings(&self) -> &Arc<ClientSettings> {
+        &self.settings
     }
 
     /// Whether the new server has yet to confirm the state. No request may run before that.
@@ -136,10 +136,12 @@ impl ClientState {
         self.repeating > 0
     }
 
-    /// The client has a new server. Returns the commands that restore its state there.
-    pub(crate) fn on_connected(&mut self) -> impl Iterator<Item = &[u8]> {
-        (self.repeating, self.has_moved) = (self.setup.len(), self.sent > 0);
-        self.setup.iter().map(|(_, request)| &request[..])
+    /// The client has a new server, whose connection has the settings `old`. Returns the requests
+    /// that restore the client's settings there.
+    pub(crate) fn restore(&mut self, old: &ClientSettings) -> Vec<u8> {
+        let requests = self.settings.requests_after(old);
+        (self.repeating, self.has_moved) = (requests.len(), self.sent > 0);
+        requests.concat()
     }
 
     /// The new server has been sent the open transaction and the unanswered requests.
@@ -157,13 +159,13 @@ impl ClientState {
 /// Push messages.
 impl ClientState {
     pub(crate) fn is_tracking(&self) -> bool {
-        self.is_tracking
+        self.settings.is_tracking()
     }
 
     /// Whether a reply is an invalidation, which answers no request.
     #[inline]
     pub(crate) fn is_invalidation(&self, reply: &[u8]) -> bool {
-        self.is_tracking && reply.starts_with(INVALIDATION)
+        reply.starts_with(INVALIDATION)
     }
 
     #[inline]
@@ -184,8 +186,8 @@ impl ClientState {
     /// The maintenance notifications that the client has asked for, and can get. A subscriber would
     /// miss messages while it moves.
     pub(crate) fn notifications(&self) -> Notifications {
-        let last = self.setup_of(CommandId::Client).find_map(|words| Notifications::parse(&words));
-        last.filter(|_| self.is_resp3() && !self.is_subscriber()).unwrap_or_default()
+        let can_get_them = self.settings.is_resp3() && !self.is_subscriber() && !self.is_pinned;
+        if can_get_them { self.settings.notifications() } else { Notifications::Off }
     }
 
     /// Whether one would arrive between two replies, and not in a transaction.
@@ -197,17 +199,7 @@ impl ClientState {
     }
 
     pub(crate) fn is_redis_py(&self) -> bool {
-        self.setup_of(CommandId::ClientSetinfo).flatten().any(is_redis_py)
-    }
-
-    fn is_resp3(&self) -> bool {
-        self.setup_of(CommandId::Hello).find_map(|words| words.get(1).copied()) == Some(b"3")
-    }
-
-    /// The words of each use of a command that is repeated, the latest first.
-    fn setup_of(&self, id: CommandId) -> impl Iterator<Item = Vec<&[u8]>> {
-        let uses = self.setup.iter().rev().filter(move |(own, _)| *own == id);
-        uses.map(|(_, request)| words(request).collect())
+        is_redis_py(self.settings.library_name())
     }
 }
 
@@ -381,7 +373,7 @@ impl ClientState {
         if self.replies.is_idle() {
             self.has_failed = is_error(bytes);
             // Only a whole message shows whether it is an invalidation.
-            if self.is_tracking && bytes[0] == b'>' {
+            if bytes[0] == b'>' {
                 self.pin();
                 return if self.is_repeating() { Err(Disconnect) } else { Ok(bytes.len()) };
             }
@@ -430,7 +422,8 @@ impl ClientState {
             Change::Exec | Change::Discard => self.end_transaction(),
             Change::Watch => self.is_watching = true,
             Change::Unwatch => self.is_watching &= self.in_transaction,
-            Change::Setup(id, request) if !self.in_transaction => self.record(id, request),
+            Change::Setup(CommandId::Reset, request) => self.reset(&request),
+            Change::Setup(id, request) if !self.in_transaction => self.apply(id, &request),
             Change::Subscription if !self.in_transaction => {}
             Change::Setup(..) | Change::Subscription | Change::Pin => self.pin(),
         }
@@ -441,34 +434,41 @@ impl ClientState {
         self.has_failed_in_transaction = false;
     }
 
-    fn record(&mut self, id: CommandId, request: Vec<u8>) {
-        // Some clients send SELECT before every command, or renew their token with AUTH.
-        let replaces = matches!(id, CommandId::Select | CommandId::Auth | CommandId::ClientSetname);
-        self.setup.pop_if(|(last, _)| *last == id && replaces);
-        if matches!(id, CommandId::Readonly | CommandId::Readwrite) {
-            self.prefers_replica = id == CommandId::Readonly;
-            self.setup
-                .retain(|(other, _)| !matches!(other, CommandId::Readonly | CommandId::Readwrite));
+    fn reset(&mut self, request: &[u8]) {
+        self.end_transaction();
+        if let Some(subscriber) = &mut self.subscriber {
+            subscriber.on_reset();
         }
+        self.apply(CommandId::Reset, request);
+    }
+
+    fn apply(&mut self, id: CommandId, request: &[u8]) {
+        let Some(args) = arguments(request) else { return self.pin() };
+        if matches!(id, CommandId::Readonly | CommandId::Readwrite | CommandId::Reset) {
+            self.prefers_replica = id == CommandId::Readonly;
+        }
+        let settings = Arc::make_mut(&mut self.settings);
+        settings.apply(id, &args);
         // The ID of the connection that gets redirected invalidations is valid on one server.
-        let redirects = id == CommandId::ClientTracking
-            && words(&request).any(|word| word.eq_ignore_ascii_case(b"redirect"));
-        self.is_tracking |= id == CommandId::ClientTracking;
-        self.setup_version += 1;
-        self.setup.push((id, request));
-        let len: usize = self.setup.iter().map(|(_, request)| request.len()).sum();
-        if len > MAX_SETUP || redirects || self.is_tracking && !self.is_resp3() {
+        if settings.collections_len() > MAX_SETUP || settings.redirects_invalidations() {
             self.pin();
         }
     }
 
     fn pin(&mut self) {
-        (self.is_pinned, self.setup, self.changes) = (true, Vec::new(), VecDeque::new());
+        (self.is_pinned, self.settings, self.changes) = (true, Arc::default(), VecDeque::new());
     }
 }
 
 fn is_error(reply: &[u8]) -> bool {
     matches!(reply[0], b'-' | b'!')
+}
+
+/// The words of a request, if it is complete.
+pub(crate) fn arguments(request: &[u8]) -> Option<Vec<&[u8]>> {
+    let mut spans = Vec::new();
+    find_request(request, 0, &mut spans)?;
+    Some(spans.iter().map(|span| &request[span.range()]).collect())
 }
 
 /// The first words of a request that is an array of bulk strings.
@@ -500,7 +500,7 @@ fn change_of(command: &Command, request: &[u8]) -> Option<Change> {
     Some(match command.id {
         Auth | Hello | Select | ClientSetname | ClientSetinfo | ClientCapa | ClientNoEvict
         | ClientNoTouch | Readonly | Readwrite | ScriptLoad | HimportPrepare | HimportDiscard
-        | HimportDiscardall | ClientTracking => setup(),
+        | HimportDiscardall | ClientTracking | Reset => setup(),
         Client if Notifications::parse(&Vec::from_iter(words(request))).is_some() => setup(),
         Multi => Change::Multi,
         Exec => Change::Exec,
@@ -512,7 +512,8 @@ fn change_of(command: &Command, request: &[u8]) -> Option<Change> {
             Change::Stay
         }
         ScriptDebug | Debug | Monitor | Sync | Psync | Replconf | DeploymentLogin => Change::Pin,
-        Ping | Echo | Publish | Spublish | ClientGetname | ClientInfo | ClientList => return None,
+        Ping | Echo | Publish | Spublish | ClientGetname | ClientInfo | ClientList
+        | ClientGetredir | ClientTrackinginfo => return None,
         _ if command.parent == Some(Pubsub) || command.flags.has(flag::ADMIN) => return None,
         _ if matches!(command.group, Group::Connection | Group::Pubsub) => Change::Pin,
         _ => return None,
@@ -560,6 +561,8 @@ mod tests {
             ("SUBSCRIBE c=*3;$9;subscribe;$1;c;:1;", false),
             ("CLIENT TRACKING ON=+OK;", false),
             ("HELLO 3=%0;, CLIENT TRACKING ON=+OK;", false),
+            ("HELLO 3=%0;, CLIENT TRACKING ON=+OK;, CLIENT TRACKING OFF=+OK;", true),
+            ("WATCH k=+OK;, MULTI=+OK;, RESET=+RESET;", true),
             ("CLIENT MAINT_NOTIFICATIONS ON=-ERR;", true),
             ("HELLO 3=%0;, CLIENT MAINT_NOTIFICATIONS ON=+OK;", true),
             ("CLIENT REPLY SKIP=-ERR;", false),
@@ -585,11 +588,11 @@ mod tests {
     }
 
     #[test]
-    fn the_commands_that_succeeded_are_repeated_in_order() {
+    fn the_settings_of_the_commands_that_succeeded_are_restored() {
         let steps = "AUTH a=-WRONGPASS;, HELLO 3 AUTH u b=%0;, SELECT 1=+OK;, SELECT 2=+OK;";
         let mut state = after(steps, 5);
-        let repeated: Vec<&[u8]> = state.on_connected().collect();
-        assert_eq!(repeated, [encode("HELLO 3 AUTH u b"), encode("SELECT 2")]);
+        let requests = state.restore(&ClientSettings::default());
+        assert_eq!(requests, [encode("HELLO 3 AUTH u b"), encode("SELECT 2")].concat());
         assert!(state.clone().on_replies(b"%0\r\n-ERR DB index is out of range\r\n").is_err());
         assert!(state.on_replies(b"%0\r\n+O").unwrap().is_empty() && state.is_repeating());
         assert!(state.on_replies(b"K\r\n").unwrap().is_empty() && state.can_move());
@@ -598,7 +601,7 @@ mod tests {
     #[test]
     fn a_moved_client_cannot_wait_for_its_earlier_writes() {
         let mut state = after("SET k v=+OK;", 100);
-        assert_eq!(state.on_connected().count(), 0);
+        assert!(state.restore(&ClientSettings::default()).is_empty());
         assert!(state.on_requests(&encode("CLIENT REPLY ON")).is_ok());
         assert!(state.on_requests(&encode("WAIT 1 0")).is_err());
     }

@@ -31,6 +31,7 @@ use machine::{
     Action, Address, ConnId, Detail, Event, Instant, Level, Machine, NetError, Now, Out, Peer,
     Span, Status, Token,
 };
+use session::ClientSettings;
 use std::collections::{BTreeMap, BTreeSet};
 use tunnels::{Path, Tunnels};
 
@@ -394,7 +395,7 @@ impl Forwarder {
                 Greeting::begin(&client.transport, &route.tls, purpose, &mut requests);
             out.queue(server, &requests);
         }
-        client.state.on_connected().for_each(|request| out.queue(server, request));
+        out.queue(server, &client.state.restore(&ClientSettings::default()));
     }
 
     fn resolved(&mut self, token: Token, addresses: &[IpAddr], now: Instant, out: &mut Out) {

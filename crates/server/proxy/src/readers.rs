@@ -8,7 +8,9 @@ use crate::greeting::{Greeting, Purpose};
 use connector::{ConnectAttempt, RouteTls, Target};
 use core::net::IpAddr;
 use machine::{ConnId, Instant, Out, Span, Token};
+use session::ClientSettings;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use wire::reply_scanner::ReplyScanner;
 
 /// Tokens of connection attempts are at least this.
@@ -55,8 +57,8 @@ struct Link {
     attempt: ConnectAttempt,
     conn: Option<ConnId>,
     greeting: Greeting,
-    /// The client's state that the replica has been sent, and the replies that are due for it.
-    setup_version: u64,
+    /// The client's settings that the replica has been sent, and the replies that are due for them.
+    settings: Arc<ClientSettings>,
     setup_replies: usize,
     unsent: Vec<u8>,
     unanswered: VecDeque<Vec<u8>>,
@@ -133,12 +135,12 @@ impl Readers {
         if link.unanswered.is_empty() {
             link.progressed = now;
         }
-        let (version, setup) = client.state.setup();
-        if std::mem::replace(&mut link.setup_version, version) != version {
-            for request in setup {
-                link.unsent.extend_from_slice(request);
-                link.setup_replies += 1;
-            }
+        let settings = client.state.settings();
+        if !Arc::ptr_eq(&link.settings, settings) {
+            let requests = settings.requests_after(&link.settings);
+            link.unsent.extend(requests.iter().flatten());
+            link.setup_replies += requests.len();
+            link.settings = Arc::clone(settings);
         }
         link.unsent.extend_from_slice(request);
         link.unanswered.push_back(request.to_vec());
@@ -174,7 +176,7 @@ impl Readers {
                 Purpose::Reading,
                 &mut unsent,
             ),
-            setup_version: 0,
+            settings: Arc::default(),
             setup_replies: 0,
             unsent,
             unanswered: VecDeque::new(),

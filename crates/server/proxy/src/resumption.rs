@@ -18,6 +18,7 @@ use connector::ReturnedClient;
 use kept::KeptRequests;
 use kinds::may_block;
 use machine::{Instant, Span};
+use std::sync::Arc;
 use wire::command::{Command, CommandId};
 use wire::number::parse_u64;
 use wire::reply_scanner::ReplyScanner;
@@ -119,6 +120,9 @@ pub(crate) struct Resumption {
     log: Option<Log>,
     /// The server has refused a log, so the requests in flight have none.
     is_log_refused: bool,
+    /// The client has sent a login, which ends its log. It gets a new one without a further
+    /// request, because an idle client could otherwise not be resumed.
+    reopens_log: bool,
     history: History,
     /// What the latest server has called the connection; `None` until one has been greeted.
     connection: Option<ConnectionName>,
@@ -137,6 +141,7 @@ impl Resumption {
             kept: KeptRequests::new(budget),
             log: None,
             is_log_refused: false,
+            reopens_log: false,
             history: History::default(),
             connection: None,
             interruption: None,
@@ -251,11 +256,12 @@ impl Resumption {
         }
         match (kind, &self.log) {
             (Kind::Read, Some(log)) if !log.logs_reads => history.last_unlogged_read = number,
-            (Kind::Read | Kind::Harmless, _) | (Kind::Login, None) => {}
+            (Kind::Read | Kind::Harmless, _) => {}
+            (Kind::Login, None) => self.reopens_log = true,
             (Kind::Write, Some(_)) => history.has_written = true,
             (Kind::Write, None) => self.on_unlogged_writes(state),
             (Kind::Login, Some(_)) => {
-                self.log = None;
+                (self.log, self.reopens_log) = (None, true);
                 self.on_unlogged_writes(state);
             }
             (Kind::Unrepeatable, _) => self.kept.forget_through(number),
@@ -277,6 +283,7 @@ impl Resumption {
 
     /// Lets the server discard the log. The requests in flight can then not be resumed.
     pub(crate) fn end_log(&mut self, state: &ClientState, to_server: &mut Vec<u8>) {
+        self.reopens_log = false;
         if !self.is_busy() && state.is_between_requests() && self.log.take().is_some() {
             Notice::EndLog.encode(to_server);
             self.on_unlogged_writes(state);
@@ -356,8 +363,24 @@ impl Resumption {
             if let Some(log) = self.log.as_mut().filter(|_| is_logged) {
                 log.unacknowledged_len += len;
             }
+            if self.reopens_log {
+                self.reopen_log(state, &mut output.to_server);
+            }
         }
         Ok(at)
+    }
+
+    /// Opens the log that a login has ended, once the client has all its replies.
+    #[cold]
+    fn reopen_log(&mut self, state: &ClientState, to_server: &mut Vec<u8>) {
+        let is_idle =
+            !state.awaits_replies() && state.is_between_requests() && !state.is_in_transaction();
+        if is_idle && !self.has_ended(state) {
+            self.reopens_log = false;
+            if self.log.is_none() && self.history.has_unlogged_writes {
+                self.open_log(false, to_server);
+            }
+        }
     }
 
     /// Roughly how many bytes of replies the servers keep, although the proxy has them.
@@ -574,15 +597,13 @@ impl Resumption {
             let is_planned = self.interruption.is_some_and(|last| last.is_planned);
             return if is_planned { Ok(()) } else { Err(Disconnect) };
         };
-        let version = state.setup().0;
+        let restored = Arc::clone(state.settings());
         let len = self.take_client_replies(replies, state, now)?;
         if len < replies.len() || state.is_pinned() || !state.is_between_replies() {
             return Err(Disconnect);
         }
         output.to_client = replies;
-        if state.setup().0 != version {
-            state.on_connected().for_each(|request| output.to_server.extend_from_slice(request));
-        }
+        output.to_server.extend(state.restore(&restored));
         Ok(())
     }
 

@@ -120,6 +120,11 @@ impl Subscriber {
         }
     }
 
+    /// RESET has ended all subscriptions, without confirmations.
+    pub(crate) fn on_reset(&mut self) {
+        (self.names, self.names_len, self.has_overflowed) = Default::default();
+    }
+
     /// Applies confirmations like `subscribe NAME COUNT`, unless that exceeds the limit.
     fn confirm(&mut self, mut confirmations: &[u8]) -> Option<()> {
         while !confirmations.is_empty() && self.names_len <= MAX_SUBSCRIPTIONS_LEN {

@@ -543,7 +543,7 @@ fn a_client_is_disconnected_if_a_request_in_flight_cannot_be_repeated() {
         ("RENAMED", "", false),
         ("CLIENT MAINT_NOTIFICATIONS ON", "", true),
         ("CLIENT ID", ":4\r\n", false),
-        ("AUTH token", "+OK\r\n", false),
+        ("AUTH token", "", false),
         ("GET a", &format!("$2000000\r\n{}", "x".repeat(1 << 20)), false),
     ] {
         let mut bench = Bench::logging();
@@ -551,6 +551,69 @@ fn a_client_is_disconnected_if_a_request_in_flight_cannot_be_repeated() {
         bench.pass_on(SERVER, CLIENT, replies);
         assert_eq!(bench.lose_server(), is_kept, "{requests}");
     }
+}
+
+impl Bench {
+    /// A new client sends each of these requests, and gets `+OK`.
+    fn after_requests(lines: &str) -> Self {
+        let mut bench = Bench::in_replica_set();
+        bench.pass_on(SERVER, CLIENT, GREETED);
+        for line in lines.split("; ") {
+            assert_eq!(bench.pass_on(CLIENT, SERVER, &encode(line)), encode(line));
+            assert_eq!(bench.pass_on(SERVER, CLIENT, "+OK\r\n"), "+OK\r\n");
+        }
+        bench
+    }
+
+    /// Loses the server. Returns what the next one is sent after the greeting.
+    fn restoration(&mut self) -> String {
+        self.call(Event::Closed { conn: SERVER, why: CloseReason::Remote });
+        self.pass(0);
+        assert!(!self.closes(CLIENT));
+        self.connect(NEXT_SERVER);
+        self.sent_to(NEXT_SERVER).replace(&encode("DEPLOYMENT PROXIED RESUMABLE name"), "")
+    }
+}
+
+#[test]
+fn the_next_server_gets_the_current_settings_and_not_their_history() {
+    let alternating = "SELECT 1; AUTH token; ".repeat(500) + "SELECT 2";
+    for (history, expected) in [
+        ("HELLO 3 AUTH app old; SELECT 2; AUTH app new", "HELLO 3 AUTH app new; SELECT 2"),
+        ("AUTH old; CLIENT SETNAME a; AUTH line\nbreak", "AUTH line\nbreak; CLIENT SETNAME a"),
+        ("CLIENT TRACKING OFF; SELECT 1", "SELECT 1"),
+        ("HELLO 3; CLIENT TRACKING ON; CLIENT TRACKING OFF", "HELLO 3"),
+        ("HELLO 3 AUTH app old; SELECT 2; RESET", "RESET"),
+        ("HELLO 3 AUTH app old; SELECT 2; RESET; AUTH app new", "AUTH app new"),
+        (&alternating, "AUTH token; SELECT 2"),
+    ] {
+        let mut bench = Bench::after_requests(history);
+        assert_eq!(bench.restoration(), encode(expected), "{history:.60}");
+        assert_eq!(bench.sent_to(CLIENT), "", "{history:.60}");
+    }
+}
+
+#[test]
+fn a_client_that_has_written_continues_after_it_has_renewed_its_password() {
+    let mut bench = Bench::logging();
+    bench.pass_on(CLIENT, SERVER, &encode("AUTH new"));
+    assert_eq!(bench.pass_on(SERVER, CLIENT, "+OK\r\n"), "+OK\r\n");
+    assert_eq!(bench.sent_to(SERVER), encode("DEPLOYMENT REPLIES OPEN"));
+    assert_eq!(bench.pass_on(SERVER, CLIENT, ":8\r\n"), "");
+    assert_eq!(bench.restoration(), encode("AUTH new"));
+    let fetch = bench.pass_on(NEXT_SERVER, NEXT_SERVER, &format!("{GREETED}+OK\r\n"));
+    assert_eq!(fetch, encode("DEPLOYMENT REPLIES FETCH 8 0"));
+}
+
+#[test]
+fn a_fetched_reply_can_return_a_setting_to_its_default() {
+    let mut bench = Bench::logging();
+    bench.pass_on(CLIENT, SERVER, &encode("SELECT 2; SELECT 0; INCR a"));
+    bench.pass_on(SERVER, CLIENT, "+OK\r\n");
+    assert_eq!(bench.restoration(), encode("SELECT 2"));
+    bench.pass_on(NEXT_SERVER, NEXT_SERVER, &format!("{GREETED}+OK\r\n"));
+    let sent = bench.pass_on(NEXT_SERVER, NEXT_SERVER, "$9\r\n+OK\r\n:5\r\n\r\n");
+    assert_eq!(sent, encode("SELECT 0"));
 }
 
 #[test]

@@ -348,6 +348,24 @@ fn the_state_of_a_connection_continues_or_fails_as_its_client_expects() {
 }
 
 #[test]
+fn a_renewed_password_and_reset_last_through_a_failover() {
+    let mut set = start("lossless-lease 3000", false);
+    let port = set.proxy(SPARE);
+    expect(port, "ACL SETUSER app >new", "OK");
+    let [mut renewed, mut reset, mut logged_out] = [(); 3].map(|()| connect(port));
+    renewed.lines(&["HELLO 3 AUTH app pw", "SELECT 2", "INCR k"]);
+    renewed.ok("AUTH app new");
+    reset.lines(&["SELECT 2", "INCR k", "SUBSCRIBE news", "RESET"]);
+    reset.ok("AUTH app new");
+    logged_out.line("RESET");
+    expect(port, "ACL SETUSER app <pw", "OK");
+    replace_primary(&mut set, Fault::Kill);
+
+    assert_eq!([renewed.line("INCR k"), reset.line("INCR k")], [":3", ":1"]);
+    assert!(logged_out.line("GET k").starts_with("-NOAUTH"));
+}
+
+#[test]
 fn a_blocked_client_of_a_stopping_primary_gets_no_error() {
     let mut set = Deployment::start(3, "lossless-lease 3000");
     let old = set.primary();

@@ -9,11 +9,9 @@ use crate::delayed_request::DelayedRequest;
 use crate::node::Node;
 use connector::ReturnedClient;
 use machine::{ConnId, Now, Out};
-use session::{Awaited, Modes, Requests, Session};
+use session::{Awaited, ClientSettings, Modes, Requests, Session};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::command::CommandId;
-use wire::maintenance::Notifications;
-use wire::reply::Protocol;
 use wire::request::encode;
 
 /// A client with a larger transaction or request is disconnected. The proxy would not keep it.
@@ -33,6 +31,9 @@ impl Node {
                 self.member.get_mut().proxy_route.keep_login(session.conn, request);
             }
             None if id == CommandId::Hello => {}
+            None if id == CommandId::Reset => {
+                self.member.get_mut().proxy_route.keep_login(session.conn, encoded(&["RESET"]));
+            }
             _ => session.modes.must_stay = true,
         }
     }
@@ -70,7 +71,7 @@ impl Node {
             let client = ReturnedClient {
                 answered: login
                     .into_iter()
-                    .chain(setup(session))
+                    .chain(ClientSettings::of(session).requests_after(&ClientSettings::default()))
                     .chain(transaction(session))
                     .collect(),
                 unanswered: unanswered.unwrap_or_default(),
@@ -82,7 +83,7 @@ impl Node {
     }
 }
 
-/// Whether [`setup`] and [`transaction`] cover all of a client's state.
+/// Whether [`ClientSettings::of`] and [`transaction`] cover all of a client's state.
 fn can_move(session: &Session) -> bool {
     let Modes { readonly, no_evict, no_touch, redirect, tls, notifications, .. } = session.modes;
     // The next server derives `is_own_user` from the login.
@@ -104,27 +105,6 @@ fn can_move(session: &Session) -> bool {
         && session.fieldsets.is_none()
         && session.transaction.queue.as_ref().is_none_or(|queue| !queue.aborted)
         && session.transaction.footprint() + session.waiting.kept_bytes() <= MAX_REQUEST_BYTES
-}
-
-/// The requests that restore a client's settings. Its user is allowed to send each of them.
-fn setup(session: &Session) -> impl Iterator<Item = Vec<u8>> + use<> {
-    let (modes, name, db) = (session.modes, &session.label.name, session.db.to_string());
-    let [library, version] = &session.label.library;
-    let protocol = if session.protocol == Protocol::Resp3 { "3" } else { "2" };
-    let requests: [(bool, &[&str]); 10] = [
-        (protocol == "3", &["HELLO", protocol]),
-        (!name.is_empty(), &["HELLO", protocol, "SETNAME", name]),
-        (session.db != 0, &["SELECT", &db]),
-        (!library.is_empty(), &["CLIENT", "SETINFO", "LIB-NAME", library]),
-        (!version.is_empty(), &["CLIENT", "SETINFO", "LIB-VER", version]),
-        (modes.no_evict, &["CLIENT", "NO-EVICT", "ON"]),
-        (modes.no_touch, &["CLIENT", "NO-TOUCH", "ON"]),
-        (modes.redirect, &["CLIENT", "CAPA", "redirect"]),
-        (modes.readonly, &["READONLY"]),
-        (modes.notifications != Notifications::Off, &modes.notifications.request()),
-    ];
-    let needed = requests.into_iter().filter(|(is_needed, _)| *is_needed);
-    Vec::from_iter(needed.map(|(_, words)| encoded(words))).into_iter()
 }
 
 /// The requests of its open transaction. The proxy does not repeat WATCH, but makes EXEC fail.

@@ -1,12 +1,12 @@
 //! What it takes to send a request again after a failover.
 
-use crate::client_state::{find_command, pins};
+use crate::client_state::{arguments, find_command, pins};
 use machine::Span;
 use session::gate::is_subscription;
 use wire::command::{self, Command, CommandId, flag};
 use wire::number::{parse_f64, parse_u64};
 use wire::reply_scanner::StreamScanner;
-use wire::request::{encode, find_request};
+use wire::request::encode;
 use wire::resumable::is_plain_read;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,7 +48,7 @@ impl Kind {
                 Kind::Write
             }
             Id::Multi | Id::Exec | Id::Eval | Id::Evalsha | Id::Fcall => Kind::Write,
-            Id::Auth | Id::Hello => Kind::Login,
+            Id::Auth | Id::Hello | Id::Reset => Kind::Login,
             // `Client` is an unknown subcommand, such as one that a library tries when it connects.
             Id::Asking
             | Id::Client
@@ -89,9 +89,7 @@ pub(crate) struct Blocking<'r> {
 impl<'r> Blocking<'r> {
     pub(crate) fn parse(request: &'r [u8]) -> Option<Self> {
         use CommandId as Id;
-        let mut spans = Vec::new();
-        find_request(request, 0, &mut spans)?;
-        let words: Vec<&[u8]> = spans.iter().map(|span| &request[span.range()]).collect();
+        let words = arguments(request)?;
         let id = command::lookup(words[0]).filter(|command| may_block(command))?.id;
         let timeout = match id {
             Id::Blmpop | Id::Bzmpop => 1,
