@@ -28,6 +28,7 @@ mod readers;
 mod reads;
 mod relay;
 mod resumption;
+mod stream_tail;
 mod subscriber;
 mod suspicion;
 

@@ -12,6 +12,7 @@ pub(crate) use kinds::{Blocking, Kind, kinds_of};
 
 use crate::client_state::{ClientState, Disconnect, find_command};
 use crate::greeting::ConnectionName;
+use crate::stream_tail::TailRead;
 use crate::subscriber::MAX_HELD;
 use crate::suspicion::{FATAL_REQUEST, Suspicion, has_costly_command};
 use connector::ReturnedClient;
@@ -62,6 +63,8 @@ enum Phase {
     Opening {
         resends: bool,
     },
+    /// The only unanswered request is a [`TailRead`], and its query precedes it.
+    QueryingTails,
 }
 
 /// The reply log on the server.
@@ -70,7 +73,7 @@ struct Log {
     id: u64,
     /// The number of the client's request that precedes the log's first.
     base: u64,
-    /// The proxy's own requests at the start of the log.
+    /// The proxy's own requests in the log. They precede all unanswered requests of the client.
     own_requests: u64,
     /// The server has been told that the proxy has the replies up to this request of the client.
     received: u64,
@@ -123,6 +126,8 @@ pub(crate) struct Resumption {
     /// The client has sent a login, which ends its log. It gets a new one without a further
     /// request, because an idle client could otherwise not be resumed.
     reopens_log: bool,
+    /// The reply of [`Phase::QueryingTails`] has not arrived, so a new server is asked again.
+    lacks_tails: bool,
     history: History,
     /// What the latest server has called the connection; `None` until one has been greeted.
     connection: Option<ConnectionName>,
@@ -142,6 +147,7 @@ impl Resumption {
             log: None,
             is_log_refused: false,
             reopens_log: false,
+            lacks_tails: false,
             history: History::default(),
             connection: None,
             interruption: None,
@@ -167,12 +173,63 @@ impl Resumption {
         is_reading: bool,
         to_server: &mut Vec<u8>,
     ) -> Admission {
+        if self.phase == Phase::QueryingTails {
+            return Admission::Wait;
+        }
+        let admission = self.admit_kind((input, command), state, is_reading, to_server);
+        let is_xread = command.is_some_and(|command| command.id == CommandId::Xread);
+        if is_xread && admission == Admission::Send {
+            return self.admit_xread(input, state, is_reading, to_server);
+        }
+        admission
+    }
+
+    /// Sends the query of a [`TailRead`] before it. The request itself follows unchanged.
+    #[cold]
+    fn admit_xread(
+        &mut self,
+        input: &[u8],
+        state: &ClientState,
+        is_reading: bool,
+        to_server: &mut Vec<u8>,
+    ) -> Admission {
+        let Some(read) = TailRead::parse(input) else { return Admission::Send };
+        if self.may_wait(state, is_reading) {
+            return Admission::Wait;
+        } else if !state.awaits_replies() && !state.is_in_transaction() {
+            self.query_tails(&read.query(), to_server);
+        }
+        Admission::Send
+    }
+
+    fn query_tails(&mut self, query: &[u8], to_server: &mut Vec<u8>) {
+        to_server.extend_from_slice(query);
+        (self.phase, self.lacks_tails) = (Phase::QueryingTails, true);
+        if let Some(log) = &mut self.log {
+            log.own_requests += 1;
+        }
+    }
+
+    /// Whether the client has unanswered requests, and waiting for their replies would end.
+    #[inline]
+    fn may_wait(&self, state: &ClientState, is_reading: bool) -> bool {
+        state.awaits_replies() && is_reading && state.answered() >= self.history.last_blocking
+    }
+
+    /// Gives a request the log or the frames that its [`Kind`] needs.
+    #[inline]
+    fn admit_kind(
+        &mut self,
+        (input, command): (&[u8], Option<&Command>),
+        state: &mut ClientState,
+        is_reading: bool,
+        to_server: &mut Vec<u8>,
+    ) -> Admission {
         let mut kind = if input[0] == b'*' { Kind::of(command) } else { Kind::Binding };
         if kind == Kind::Subscription {
             kind = self.prepare_subscription(state, to_server);
         }
-        let may_wait =
-            state.awaits_replies() && is_reading && state.answered() >= self.history.last_blocking;
+        let may_wait = self.may_wait(state, is_reading);
         match kind {
             // The log ends here, so it should not be needed any more.
             Kind::Login | Kind::Binding if self.log.is_some() && may_wait => {
@@ -437,6 +494,13 @@ impl Resumption {
         match self.phase {
             _ if state.is_invalidation(reply) => output.invalidates_all = true,
             Phase::Fetching => return self.on_fetched(reply, state, now, output),
+            Phase::QueryingTails => {
+                (self.phase, self.lacks_tails) = (Phase::Forwarding, false);
+                let read = self.kept.iter().next().and_then(TailRead::parse);
+                if let Some(request) = read.and_then(|read| read.with_ids(reply)) {
+                    self.kept.replace_last(&request);
+                }
+            }
             Phase::Opening { resends } => {
                 let id = reply.strip_prefix(b":").and_then(|id| parse_u64(id.trim_ascii_end()));
                 let base = state.settled();
@@ -555,7 +619,7 @@ impl Resumption {
             && !self.has_ended(state)
             && state.can_resume()
             && self.kept.has_all_after(state.settled())
-            && !self.kept.iter().any(Blocking::reads_new_entries);
+            && (self.lacks_tails || !self.kept.iter().any(TailRead::skips_entries));
         let is_recent = |last: &Interruption| last.resumed.is_none_or(|at| now.since(at) < STABLE);
         let began = self.interruption.filter(is_recent).map_or(now, |last| last.began);
         self.interruption = Some(Interruption { began, resumed: None, is_planned });
@@ -625,6 +689,12 @@ impl Resumption {
         }
         if let Some(log) = self.log.as_mut().filter(|_| self.kept.has(Kind::Read)) {
             log.set_logs_reads(true, to_server);
+        }
+        if std::mem::take(&mut self.lacks_tails) {
+            let query = self.kept.iter().find_map(TailRead::parse).map(|read| read.query());
+            if let Some(query) = query {
+                self.query_tails(&query, to_server);
+            }
         }
         let waited = now.since(self.waiting_since);
         for (index, request) in self.kept.iter().enumerate() {

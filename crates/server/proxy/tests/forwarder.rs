@@ -541,6 +541,7 @@ fn a_client_is_disconnected_if_a_request_in_flight_cannot_be_repeated() {
         ("CONFIG SET maxmemory 1", "+OK\r\n", true),
         ("MIGRATE h 1 k 0 1", "", false),
         ("RENAMED", "", false),
+        ("BLPOP a 0; XREAD BLOCK 0 STREAMS log $", "", false),
         ("CLIENT MAINT_NOTIFICATIONS ON", "", true),
         ("CLIENT ID", ":4\r\n", false),
         ("AUTH token", "", false),
@@ -614,6 +615,36 @@ fn a_fetched_reply_can_return_a_setting_to_its_default() {
     bench.pass_on(NEXT_SERVER, NEXT_SERVER, &format!("{GREETED}+OK\r\n"));
     let sent = bench.pass_on(NEXT_SERVER, NEXT_SERVER, "$9\r\n+OK\r\n:5\r\n\r\n");
     assert_eq!(sent, encode("SELECT 0"));
+}
+
+const TAIL_READ: &str = "XREAD BLOCK 0 STREAMS log $";
+const TAIL_QUERY: &str = "XREAD STREAMS log +";
+
+#[test]
+fn a_read_of_new_stream_entries_continues_where_it_has_begun() {
+    let mut bench = Bench::logging();
+    let sent = bench.pass_on(CLIENT, SERVER, &encode(&format!("{TAIL_READ}; GET a")));
+    assert_eq!(sent, encode(&format!("{TAIL_QUERY}; {TAIL_READ}")));
+    let last_entry = "*1\r\n*2\r\n+log\r\n*1\r\n*2\r\n+7-0\r\n*0\r\n";
+    assert_eq!(bench.pass_on(SERVER, CLIENT, last_entry), "");
+    assert!(bench.has_resumed());
+    bench.pass_on(CLIENT, SERVER, &encode("GET a"));
+    assert!(bench.lose_server());
+    // The server has counted the query.
+    let fetch = bench.pass_on(NEXT_SERVER, NEXT_SERVER, GREETED);
+    assert_eq!(fetch, encode("DEPLOYMENT REPLIES FETCH 7 2"));
+    let sent = bench.pass_on(NEXT_SERVER, NEXT_SERVER, "$0\r\n\r\n:8\r\n");
+    assert!(sent.ends_with(&encode("XREAD BLOCK 0 STREAMS log 7-0; GET a")), "{sent}");
+}
+
+#[test]
+fn the_next_primary_is_asked_for_the_end_of_a_stream_if_the_first_has_not_answered() {
+    let mut bench = Bench::after_requests("PING");
+    bench.pass_on(CLIENT, SERVER, &encode(TAIL_READ));
+    assert!(bench.lose_server());
+    let sent = bench.pass_on(NEXT_SERVER, NEXT_SERVER, GREETED);
+    assert_eq!(sent, encode(&format!("{TAIL_QUERY}; {TAIL_READ}")));
+    assert_eq!(bench.pass_on(NEXT_SERVER, CLIENT, "*-1\r\n+entry\r\n"), "+entry\r\n");
 }
 
 #[test]

@@ -331,20 +331,35 @@ fn a_primary_that_restarts_at_once_finds_the_reply_logs_in_its_aof() {
 #[test]
 fn the_state_of_a_connection_continues_or_fails_as_its_client_expects() {
     let mut set = start("", false);
-    let [mut watching, mut queueing, mut blocked, mut tailing] =
-        [(); 4].map(|()| connect(set.proxy(SPARE)));
+    let [mut watching, mut queueing, mut blocked] = [(); 3].map(|()| connect(set.proxy(SPARE)));
     watching.ok("WATCH k");
     queueing.lines(&["HELLO 3", "CLIENT SETNAME worker", "MULTI", "INCR k"]);
     blocked.send(&requests(["BRPOP jobs 0"]));
-    tailing.send(&requests(["XREAD BLOCK 0 STREAMS log $"]));
-    expect(set.proxy(SPARE), "INFO clients", "blocked_clients:2");
+    expect(set.proxy(SPARE), "INFO clients", "blocked_clients:1");
     replace_primary(&mut set, Fault::Terminate);
 
     assert_eq!(watching.lines(&["MULTI", "SET k 7", "EXEC"])[2], "(null)");
     assert_eq!(queueing.lines(&["EXEC", "CLIENT GETNAME", "WAIT 2 0"]), ["[:1]", "worker", ":2"]);
     expect(set.proxy(SPARE), "LPUSH jobs first", ":1");
     assert_eq!(blocked.replies(1), ["[jobs first]"]);
-    assert_eq!(tailing.rest(), "");
+}
+
+#[test]
+fn xread_of_new_entries_gets_those_that_were_added_during_a_failover() {
+    for topology in ["", CLUSTER] {
+        let mut set = start(topology, false);
+        let port = set.proxy(SPARE);
+        let [mut tailing, mut writer] = [(); 2].map(|()| connect(port));
+        writer.line("XADD log 1-0 f v");
+        for (number, fault) in [(2, Fault::Kill), (3, Fault::Failover)] {
+            tailing.send(&requests(["XREAD BLOCK 0 STREAMS log $"]));
+            expect(set.servers[set.primary()].port, "INFO clients", "blocked_clients:1");
+            replace_primary_and(&mut set, fault, || {
+                writer.line(&format!("XADD log {number}-0 f v"));
+            });
+            assert_eq!(tailing.replies(1), [format!("[[log [[{number}-0 [f v]]]]]")]);
+        }
+    }
 }
 
 #[test]

@@ -61,6 +61,15 @@ impl KeptRequests {
         }
     }
 
+    /// Replaces the last request, which is complete, if it is kept.
+    pub(super) fn replace_last(&mut self, request: &[u8]) {
+        let number = self.forgotten + self.requests.len() as u64;
+        if let Some((len, kind)) = self.requests.pop_back() {
+            self.bytes.truncate(self.bytes.len() - len as usize);
+            self.push(number, request, Some(kind));
+        }
+    }
+
     #[cold]
     fn reserve(&mut self, needed: usize) -> bool {
         let more = needed.next_power_of_two() - self.reserved;

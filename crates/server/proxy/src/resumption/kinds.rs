@@ -9,6 +9,10 @@ use wire::reply_scanner::StreamScanner;
 use wire::request::encode;
 use wire::resumable::is_plain_read;
 
+/// A repeated XREAD waits at least this long, unless its timeout is shorter. The writes that a
+/// failover has delayed arrive at once, and would otherwise fall between two polls with `$`.
+const MIN_XREAD_WAIT: Span = Span::millis(500);
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
     /// It may run again, unless a later write has run. Its reply is logged only on request.
@@ -99,13 +103,6 @@ impl<'r> Blocking<'r> {
         (timeout < words.len()).then_some(Blocking { id, words, timeout })
     }
 
-    /// Whether a request waits for entries after the last one. Another server would skip those that
-    /// were added meanwhile.
-    pub(crate) fn reads_new_entries(request: &'r [u8]) -> bool {
-        Blocking::parse(request)
-            .is_some_and(|own| own.id == CommandId::Xread && own.words.contains(&&b"$"[..]))
-    }
-
     /// The request with the time that is left after `elapsed`, unless it waits without a limit.
     pub(crate) fn shortened(&self, elapsed: Span) -> Option<Vec<u8>> {
         use CommandId as Id;
@@ -113,7 +110,8 @@ impl<'r> Blocking<'r> {
         let word = self.words[self.timeout];
         let millis =
             if in_millis { parse_u64(word)? } else { (parse_f64(word)? * 1000.0).ceil() as u64 };
-        let left = (millis > 0).then(|| millis.saturating_sub(elapsed.as_millis()).max(1))?;
+        let least = if self.id == Id::Xread { millis.min(MIN_XREAD_WAIT.as_millis()) } else { 1 };
+        let left = (millis > 0).then(|| millis.saturating_sub(elapsed.as_millis()).max(least))?;
         let text = if in_millis {
             left.to_string()
         } else {
@@ -161,6 +159,8 @@ mod tests {
                 "XREADGROUP GROUP block 7 NOACK BLOCK 1600 STREAMS s >",
                 Some("XREADGROUP GROUP block 7 NOACK BLOCK 100 STREAMS s >"),
             ),
+            ("XREAD BLOCK 100 STREAMS s 7", Some("XREAD BLOCK 100 STREAMS s 7")),
+            ("XREAD BLOCK 1600 STREAMS s 7", Some("XREAD BLOCK 500 STREAMS s 7")),
             ("XREAD STREAMS block 7000", None),
             ("BLPOP a 0", None),
             ("BLPOP a -1", None),

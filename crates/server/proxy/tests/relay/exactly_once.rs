@@ -162,10 +162,45 @@ fn a_former_primary_that_is_a_replica_now_does_not_delay_the_error() {
     assert!(rig.after(1000, &client).ends_with(IN_DOUBT));
 }
 
+/// A client waits in XREAD with `$` at server 1, whose stream ends with the entry 7-0.
+fn tailing() -> (Rig, Client) {
+    let (mut rig, client) = logging(&["XREAD BLOCK"]);
+    rig.answers(1, "XREAD STREAMS log +", "*1\r\n*2\r\n+log\r\n*1\r\n*2\r\n+7-0\r\n*0");
+    assert_eq!(rig.ask(&client, "XREAD BLOCK 0 STREAMS log $; TYPE log"), "");
+    (rig, client)
+}
+
 #[test]
-fn a_read_of_new_stream_entries_does_not_begin_again() {
+fn a_read_of_new_stream_entries_continues_where_it_has_begun() {
+    for is_migration in [false, true] {
+        let (mut rig, client) = tailing();
+        if is_migration {
+            rig.owner(2);
+            rig.answers_late(1, "-MOVED 10591 :2");
+        } else {
+            fail_over(&mut rig, "");
+        }
+        assert_eq!(rig.after(1000, &client), "2; 2");
+        assert_eq!(rig.log(2, &["XREAD"]), ["XREAD BLOCK 0 STREAMS log 7-0"]);
+    }
+}
+
+#[test]
+fn the_next_primary_is_asked_for_the_end_of_a_stream_if_the_first_has_not_answered() {
+    let (mut rig, client) = logging(&["XREAD"]);
+    rig.answers(2, "XREAD STREAMS log +", "*-1");
+    assert_eq!(rig.ask(&client, "XREAD BLOCK 0 STREAMS log $"), "");
+    fail_over(&mut rig, "");
+    assert_eq!(rig.after(1000, &client), "2");
+    assert_eq!(rig.log(2, &["XREAD BLOCK"]), ["XREAD BLOCK 0 STREAMS log 0-0"]);
+}
+
+#[test]
+fn outside_a_deployment_a_read_of_new_stream_entries_does_not_begin_again() {
     for (id, is_repeated) in [("$", false), ("7-0", true)] {
-        let (mut rig, client) = logging(&["XREAD"]);
+        let mut rig = Rig::cluster();
+        let client = rig.client();
+        rig.answers(1, "XREAD", "");
         assert_eq!(rig.ask(&client, &format!("XREAD BLOCK 0 STREAMS log {id}")), "");
         fail_over(&mut rig, "");
         assert_eq!(rig.after(1000, &client).is_empty(), !is_repeated);

@@ -5,7 +5,7 @@ use super::transaction::Transaction;
 use crate::relay::lanes::Lane;
 use crate::relay::links::{LinkId, Links};
 use crate::relay::login::{Login, LoginId, Mode};
-use crate::relay::request::ClientId;
+use crate::relay::request::{ClientId, RequestId};
 use machine::{Instant, Out};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,6 +53,8 @@ pub(crate) struct Client {
     pub(super) fenced: BTreeSet<u16>,
     /// A request to dispatch when the client resumes: a large one, or one that may be retried.
     pub(crate) held: Option<Vec<Arc<[u8]>>>,
+    /// Its XREAD, while the proxy asks for the last entries of the streams.
+    pub(crate) tail_read: Option<Box<HeldRead>>,
     /// The commands queued since MULTI.
     pub(crate) transaction: Option<Box<Transaction>>,
     /// Its server connection for blocking commands and WATCH.
@@ -62,6 +64,13 @@ pub(crate) struct Client {
     pub(crate) pubsub_links: Vec<LinkId>,
     pub(crate) pending_auth: Option<Box<PendingAuth>>,
     pub(crate) checks: Checks,
+}
+
+/// A request that is sent when the query with its ID has been answered.
+pub(crate) struct HeldRead {
+    pub(crate) id: RequestId,
+    pub(crate) shard: u16,
+    pub(crate) request: Vec<u8>,
 }
 
 /// The keys that a client watches.
@@ -120,6 +129,7 @@ impl Client {
             version: 0,
             fenced: BTreeSet::new(),
             held: None,
+            tail_read: None,
             transaction: None,
             dedicated: None,
             watched: None,

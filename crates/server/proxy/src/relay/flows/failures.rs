@@ -7,7 +7,8 @@ use crate::relay::links::{Link, LinkId, LostRequest, Refusal};
 use crate::relay::login::LoginId;
 use crate::relay::request::{PendingRequest, Recipient, RequestId};
 use crate::relay::retries::{Cause, Retry};
-use crate::resumption::{Blocking, Kind, kinds_of};
+use crate::resumption::{Kind, kinds_of};
+use crate::stream_tail::TailRead;
 use machine::{NetError, Now, Out, Span};
 use wire::command::CommandId;
 
@@ -94,7 +95,7 @@ impl Relay {
             if let Recipient::Client(RequestId { client, .. }) = request.pending.recipient
                 && is_cluster
                 && link.was_ready()
-                && Blocking::reads_new_entries(&request.bytes)
+                && TailRead::skips_entries(&request.bytes)
                 && self.clients.get(client).is_some()
             {
                 // Like a subscriber, the client has to learn that it may have missed something.

@@ -4,8 +4,9 @@ use super::Relay;
 use crate::relay::backends::cluster::{self, Redirect};
 use crate::relay::links::{Link, LinkId};
 use crate::relay::merge::is_error;
-use crate::relay::request::{PendingRequest, Recipient, RequestId};
+use crate::relay::request::{OutgoingRequest, PendingRequest, Recipient, RequestId};
 use crate::relay::retries::{self, Cause, Overtaking, RETRY_TIMEOUT, RETRY_TIMEOUT_ERROR, Retry};
+use crate::stream_tail::TailRead;
 use machine::{Instant, Now, Out};
 use wire::reply::Protocol;
 
@@ -194,6 +195,27 @@ impl Relay {
             None => {}
         }
         false
+    }
+
+    /// Returns true if a reply answers the query of a [`TailRead`], and sends that request. After
+    /// an error it is sent unchanged, and gets an error of its own.
+    pub(super) fn continues_tail_read(
+        &mut self,
+        id: RequestId,
+        reply: &[u8],
+        now: Instant,
+        out: &mut Out,
+    ) -> bool {
+        let Some(client) = self.clients.get(id.client) else { return false };
+        let Some(read) = client.tail_read.take_if(|read| read.id == id) else { return false };
+        let explicit = TailRead::parse(&read.request).and_then(|own| own.with_ids(reply));
+        let bytes = explicit.unwrap_or(read.request);
+        let outgoing = OutgoingRequest { shard: read.shard, writes: false, request: &bytes };
+        let pending = PendingRequest::new(Recipient::Client(id), &outgoing, now).blocking();
+        let pending = PendingRequest { dedicated: true, ..pending };
+        let (front, login, cause) = (client.front, client.login, Cause::Redirected(None));
+        self.resend(Retry { id, cause, front, login, pending, bytes }, now, out);
+        true
     }
 
     /// Retries what is due.

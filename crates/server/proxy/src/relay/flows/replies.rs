@@ -199,6 +199,11 @@ impl Relay {
             },
             _ => {}
         }
+        if let Recipient::Client(request_id) = recipient
+            && self.continues_tail_read(request_id, reply, now.mono, out)
+        {
+            return;
+        }
         let is_rejected = reply.starts_with(b"-MOVED ") || reply.starts_with(b"-EXECABORT ");
         let reply = match (recipient, &first_error) {
             (Recipient::Migration(_), Some(error)) => error,

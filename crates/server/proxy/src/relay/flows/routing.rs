@@ -1,11 +1,13 @@
 //! Sends a request to one server, splits it among several, or sends it to all of them.
 
 use super::{Context, Relay};
+use crate::relay::clients::client::HeldRead;
 use crate::relay::commands::rules::{self, CROSSSLOT};
 use crate::relay::login::LoginId;
 use crate::relay::merge::{MergePolicy, ReplyMerger, ScanPosition};
 use crate::relay::request::{OutgoingRequest, PendingRequest, Recipient, Request, RequestId};
 use crate::relay::retries::{Cause, Retry};
+use crate::stream_tail::TailRead;
 use machine::{Instant, Out};
 use session::admission::TOO_MANY_CLIENTS;
 use std::collections::BTreeMap;
@@ -87,6 +89,27 @@ impl Relay {
         true
     }
 
+    /// Sends a request that may block. In a deployment, the query of a [`TailRead`] first takes the
+    /// place of that request, and so follows redirects and survives failovers like any read.
+    fn forward_blocking(&mut self, outgoing: &OutgoingRequest<'_>, cx: &mut Context<'_>) -> bool {
+        let read = self.links.logs_replies().then(|| TailRead::parse(outgoing.request)).flatten();
+        let Some(query) = read.map(|read| read.query()) else {
+            return self.forward_dedicated(outgoing, PendingRequest::blocking, cx);
+        };
+        let mut recipient = None;
+        let note_recipient = |pending: PendingRequest| {
+            recipient = Some(pending.recipient);
+            pending
+        };
+        let query = OutgoingRequest { request: &query, ..*outgoing };
+        let is_taken = self.forward_dedicated(&query, note_recipient, cx);
+        if let Some(Recipient::Client(id)) = recipient {
+            let read = HeldRead { id, shard: outgoing.shard, request: outgoing.request.to_vec() };
+            cx.client.tail_read = Some(Box::new(read));
+        }
+        is_taken
+    }
+
     /// Routes a single-key request.
     #[inline]
     pub(super) fn route_single_key(
@@ -157,7 +180,7 @@ impl Relay {
             return cx.reply_error(CROSSSLOT);
         }
         if blocks {
-            return self.forward_dedicated(&outgoing, PendingRequest::blocking, cx);
+            return self.forward_blocking(&outgoing, cx);
         }
         if spans_shards && rules::can_be_split(spec) {
             return self.split(request, &shards, cx);
