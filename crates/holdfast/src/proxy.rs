@@ -180,6 +180,8 @@ pub(crate) fn serve(
     let spare = 2 * SPARE_FILES + machine::io_thread_files(endpoints.io_threads);
     let files = files.map_err(|error| error.to_string())?.saturating_sub(spare);
     let tls = endpoints.tls;
+    let is_deployment = |front: &Frontend| matches!(&front.servers, BackendConfig::Cluster(seeds) if seeds.is_deployment);
+    let ends_silent_outgoing = endpoints.fronts.iter().any(is_deployment);
     let setup = RelaySetup {
         frontends: with_options(endpoints.fronts, clients, &tls),
         files: files as usize,
@@ -205,6 +207,7 @@ pub(crate) fn serve(
         address: RELAY,
         tls: tls.context.clone(),
         io_threads: endpoints.io_threads,
+        ends_silent_outgoing,
         // Each client may have a connection to a server too.
         max_connections: files.min(2 * u64::from(clients)) as usize,
         ..driver::Options::default()
@@ -297,9 +300,15 @@ fn run_forwarder(
         source: None,
         clients: client_capacity(options.clients, options.io_threads)?,
     };
-    let shared = (post.clone(), tls.context.clone());
-    forwarding::start(setup, options.io_threads.into(), shared, log())
-        .map_err(|error| error.to_string())?;
+    let driver_options = driver::Options {
+        log: log(),
+        mailboxes: post.clone(),
+        tls: tls.context.clone(),
+        io_threads: options.io_threads.into(),
+        ends_silent_outgoing: !options.deployment.is_empty(),
+        ..driver::Options::default()
+    };
+    forwarding::start(setup, driver_options).map_err(|error| error.to_string())?;
     let status = Driver::new(discovery, discovery_options(&post, &tls)).and_then(|mut driver| {
         reload_tls_on_sighup(tls)?;
         driver.run()

@@ -103,6 +103,8 @@ impl Process {
             Action::ResetCounters => self.metrics.reset_counters(),
             // There is no allocator of its own.
             Action::PurgeMemory | Action::SetIoThreads { .. } => {}
+            // A stream here continues at once when a cut heals.
+            Action::EndWhenSilent { .. } => {}
             // A packet here is as large as what is written at once.
             Action::SetSocketOption { option: SocketOption::Nagle, .. } => {}
             Action::SetSocketOption { option: SocketOption::ResetOnClose, conn } => {

@@ -57,6 +57,13 @@ pub(super) fn start(
             }
         }
     }
+    let options = driver::Options {
+        log,
+        mailboxes: post,
+        tls,
+        ends_silent_outgoing: config.is_declared(),
+        ..driver::Options::default()
+    };
     if !config.cluster.enabled {
         let setup = proxy::Setup {
             bind: bound,
@@ -65,7 +72,7 @@ pub(super) fn start(
             clients: (files / 2).max(1) as usize,
             moves_clients: true,
         };
-        let started = forwarding::start(setup, 1, (post, tls), log);
+        let started = forwarding::start(setup, options);
         return started.map(|()| forwarding::FORWARDER).map_err(|error| error.to_string());
     }
     let transport = config.proxy_transport();
@@ -89,14 +96,7 @@ pub(super) fn start(
     })
     .with_read_port(read_port)
     .with_tls_to_servers(transport.connects_with_tls);
-    let options = driver::Options {
-        log,
-        mailboxes: post,
-        address: PROXY,
-        tls,
-        max_connections: files as usize,
-        ..driver::Options::default()
-    };
+    let options = driver::Options { address: PROXY, max_connections: files as usize, ..options };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
     let run = move || {
         driver::allocator::excluded(|| {

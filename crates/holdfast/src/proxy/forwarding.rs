@@ -2,7 +2,7 @@
 //! its own thread and driver so that client traffic cannot delay monitoring.
 
 use connector::DRAIN_TIME;
-use driver::{Driver, LogSink, Mailboxes, Options, SPARE_FILES, TlsContext};
+use driver::{Driver, Mailboxes, Options, SPARE_FILES};
 use machine::{Address, Detail};
 use proxy::{CLOSE_TIMEOUT, CloseClients, Forwarder, Setup};
 use std::sync::mpsc;
@@ -31,21 +31,8 @@ pub(crate) fn available_files(wanted: u64) -> Result<u64, std::io::Error> {
 }
 
 /// Starts the forwarder thread. If it stops, the process exits so that a supervisor notices.
-pub(crate) fn start(
-    setup: Setup,
-    io_threads: usize,
-    (post, tls): (Mailboxes, TlsContext),
-    log: LogSink,
-) -> std::io::Result<()> {
-    let options = Options {
-        log,
-        mailboxes: post,
-        address: FORWARDER,
-        io_threads,
-        tls,
-        max_connections: 2 * setup.clients,
-        ..Options::default()
-    };
+pub(crate) fn start(setup: Setup, options: Options) -> std::io::Result<()> {
+    let options = Options { address: FORWARDER, max_connections: 2 * setup.clients, ..options };
     let mut driver = Driver::new(Forwarder::new(setup), options)?;
     thread::Builder::new().name("forwarder".into()).spawn(move || {
         driver::allocator::counted(|| {

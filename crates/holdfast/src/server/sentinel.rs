@@ -57,12 +57,8 @@ pub(crate) fn run(
         source: server_config.source,
         clients: clients_with_proxy as usize,
     };
-    forwarding::start(
-        forwarder,
-        1,
-        (post.clone(), driver::TlsContext::default()),
-        logs.sink(logs.min_level())?,
-    )?;
+    let (forwarder_log, mailboxes) = (logs.sink(logs.min_level())?, post.clone());
+    forwarding::start(forwarder, Options { log: forwarder_log, mailboxes, ..Options::default() })?;
     let machine =
         Sentinel::new(Setup { settings, server: server_config, seed: u64::from_le_bytes(seed) })
             .with_secret(random_bytes()?);

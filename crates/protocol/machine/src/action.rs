@@ -447,6 +447,12 @@ pub enum Action {
         /// The connection.
         conn: ConnId,
     },
+    /// Ends a connection with [`NetError::TimedOut`](crate::NetError::TimedOut) if its peer's host
+    /// ever acknowledges nothing for a few seconds. A peer that only does not read is not affected.
+    EndWhenSilent {
+        /// The connection.
+        conn: ConnId,
+    },
     /// Turns on an option of a TCP connection.
     SetSocketOption {
         /// The connection.

@@ -62,6 +62,7 @@ impl<M: Machine> Executor<M> {
             Action::Close { conn, flush } => self.close(conn, flush),
             Action::PauseReads { conn } => self.pause_reads(conn),
             Action::ResumeReads { conn } => self.resume_reads(conn),
+            Action::EndWhenSilent { conn } => self.watch_for_silence(conn),
             Action::SetSocketOption { conn, option } => self.set_option(conn, option),
             Action::SetIoThreads { count } => self.threads.request(count),
             Action::File { ticket, op } => {

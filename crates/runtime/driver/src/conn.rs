@@ -72,6 +72,8 @@ pub(crate) struct Conn {
     pub(crate) sent_at_check: u64,
     /// It is `closing`, and all of its output is in the kernel.
     pub(crate) awaits_send: bool,
+    /// If it ends when its peer is silent: the bytes that it had sent when all were acknowledged.
+    pub(crate) acknowledged: Option<u64>,
     /// To be closed without further output once an iteration's close limit allows.
     pub(crate) dropped: bool,
     /// In the queue of deferred closes.
@@ -99,6 +101,7 @@ impl Conn {
             is_closed_by_peer: false,
             sent_at_check: 0,
             awaits_send: false,
+            acknowledged: None,
             dropped: false,
             close_deferred: false,
         }
@@ -120,8 +123,11 @@ impl Conn {
 
     /// Whether it is an accepted connection with a socket of its own.
     pub(crate) fn has_accepted_socket(&self) -> bool {
-        self.direction == Direction::Incoming
-            && !matches!(self.link, Link::Local(AnyStream::Tunneled(_)))
+        self.direction == Direction::Incoming && !self.is_tunneled()
+    }
+
+    pub(crate) fn is_tunneled(&self) -> bool {
+        matches!(self.link, Link::Local(AnyStream::Tunneled(_)))
     }
 
     pub(crate) fn close_probe(&self) -> CloseProbe {

@@ -3,8 +3,8 @@
 use crate::conn::{Conn, Direction, Link};
 use crate::executor::{DeferredEvent, Executor};
 use crate::handshakes::Side;
-use crate::net;
 use crate::stream::{AnyStream, Socket, Stream};
+use crate::{net, silence};
 use machine::{ConnId, Event, Instant, Machine, NetError, Peer, Span, Token};
 use mio::unix::SourceFd;
 use rustix::fd::{AsRawFd, OwnedFd};
@@ -46,6 +46,9 @@ impl<M: Machine> Executor<M> {
     ) -> Result<ConnId, NetError> {
         let fd = socket.map_err(net::net_error)?;
         net::tune(&fd, self.sockets.keepalive);
+        if self.sockets.ends_silent_outgoing {
+            silence::limit_connect(&fd);
+        }
         let conn = Conn::new(AnyStream::Socket(Socket(fd)), Direction::Connecting(token));
         self.adopt(conn).ok_or(NetError::Other(0))
     }
@@ -124,8 +127,16 @@ impl<M: Machine> Executor<M> {
             self.move_to_handshake(id, side, peer);
             return false;
         }
-        self.call(Event::Connected { conn: id, token, peer: &peer });
+        self.report_connected(id, token, &peer);
         true
+    }
+
+    /// An outgoing connection with a socket of its own is established.
+    pub(crate) fn report_connected(&mut self, conn: ConnId, token: Token, peer: &Peer) {
+        if self.sockets.ends_silent_outgoing {
+            self.watch_for_silence(conn);
+        }
+        self.call(Event::Connected { conn, token, peer });
     }
 
     /// Takes a connected socket out of the event loop. It gets a new ID after the handshake.

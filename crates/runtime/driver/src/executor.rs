@@ -62,6 +62,7 @@ pub(crate) struct Sockets {
     pub(crate) registry: Registry,
     pub(crate) listeners: Vec<Option<Listener>>,
     pub(crate) keepalive: Option<Duration>,
+    pub(crate) ends_silent_outgoing: bool,
     pub(crate) also_at: Vec<(IpAddr, bool)>,
     pub(crate) races: BTreeMap<Token, Race>,
     pub(crate) tls: TlsConns,
@@ -96,6 +97,8 @@ pub(crate) struct Pending {
     pub(crate) awaiting_drain: Vec<ConnId>,
     /// When the connections that are being closed after their output are checked, if there are any.
     pub(crate) linger_check: Option<Instant>,
+    /// When the connections that end if their peer is silent are checked, if there are any.
+    pub(crate) silence_check: Option<Instant>,
     /// Events for the state machine.
     pub(crate) later: VecDeque<DeferredEvent>,
     /// Actions of the state machine.
@@ -208,6 +211,7 @@ impl<M: Machine> Executor<M> {
                 registry,
                 listeners: Vec::new(),
                 keepalive: Some(net::DEFAULT_KEEPALIVE),
+                ends_silent_outgoing: options.ends_silent_outgoing,
                 also_at: options.extra_bind,
                 races: BTreeMap::new(),
                 pipes: Vec::new(),
@@ -312,6 +316,7 @@ impl<M: Machine> Executor<M> {
             until = until.min(deadline);
         }
         until = self.pending.linger_check.map_or(until, |at| until.min(at));
+        until = self.pending.silence_check.map_or(until, |at| until.min(at));
         for listener in self.sockets.listeners.iter().flatten() {
             until = listener.retry.map_or(until, |at| until.min(at));
         }
@@ -482,6 +487,9 @@ impl<M: Machine> Executor<M> {
         }
         if self.pending.linger_check.is_some_and(|at| at <= self.now.mono) {
             self.end_lingering();
+        }
+        if self.pending.silence_check.is_some_and(|at| at <= self.now.mono) {
+            self.end_silent();
         }
         if self.conns.has_deferred_closes() {
             busy = true;

@@ -44,6 +44,7 @@ mod resolver;
 mod scheduling;
 mod seccomp;
 mod signals;
+mod silence;
 mod stream;
 mod sys;
 mod title;

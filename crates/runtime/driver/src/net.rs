@@ -107,12 +107,18 @@ pub(crate) fn tune(fd: impl AsFd, keepalive: Option<Duration>) {
     // This fails if the socket was just closed; the next read reports that.
     let _ = sockopt::set_tcp_nodelay(fd, true);
     if let Some(idle) = keepalive {
-        let probe = (idle / 3).max(Duration::from_secs(1));
-        let _ = sockopt::set_socket_keepalive(fd, true);
-        let _ = sockopt::set_tcp_keepidle(fd, idle.max(Duration::from_secs(1)));
-        let _ = sockopt::set_tcp_keepintvl(fd, probe);
-        let _ = sockopt::set_tcp_keepcnt(fd, 3);
+        probe_when_idle(fd, idle);
     }
+}
+
+/// Sets TCP keepalive. A connection ends when three probes are lost.
+pub(crate) fn probe_when_idle(fd: impl AsFd, idle: Duration) {
+    let (fd, second) = (fd.as_fd(), Duration::from_secs(1));
+    // This fails if the socket was just closed; the next read reports that.
+    let _ = sockopt::set_socket_keepalive(fd, true);
+    let _ = sockopt::set_tcp_keepidle(fd, idle.max(second));
+    let _ = sockopt::set_tcp_keepintvl(fd, (idle / 3).max(second));
+    let _ = sockopt::set_tcp_keepcnt(fd, 3);
 }
 
 /// Turns on a socket option.

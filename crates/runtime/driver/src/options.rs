@@ -52,6 +52,9 @@ pub struct Options {
     /// The limit on connections, including TLS handshakes and the connections in tunnels, until the
     /// state machine sets one.
     pub max_connections: usize,
+    /// Whether [`machine::Action::EndWhenSilent`] applies to every outgoing connection, already
+    /// while it connects.
+    pub ends_silent_outgoing: bool,
     /// Additional addresses to bind for each TCP listener, and whether each is required. An
     /// optional address that the host lacks is skipped.
     pub extra_bind: Vec<(IpAddr, bool)>,
@@ -78,6 +81,7 @@ impl Default for Options {
             dir: Some(PathBuf::new()),
             signals: false,
             max_connections: 4096,
+            ends_silent_outgoing: false,
             extra_bind: Vec::new(),
             io_threads: 1,
             children: ChildOptions::default(),

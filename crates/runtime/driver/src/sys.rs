@@ -179,6 +179,28 @@ pub(crate) fn has_unsent_output(fd: RawFd) -> bool {
         && bytes > 0
 }
 
+/// Whether this is a TCP socket with output that its peer has not acknowledged yet.
+pub(crate) fn has_unacknowledged_output(fd: RawFd) -> bool {
+    let mut bytes: libc::c_int = 0;
+    // SAFETY: on Linux, this request writes one int, and the pointer is to a live one.
+    cfg!(target_os = "linux")
+        && unsafe { libc::ioctl(fd, libc::TIOCOUTQ, &raw mut bytes) } == 0
+        && bytes > 0
+}
+
+/// For how long the peer of a TCP socket has acknowledged nothing, if it has left several
+/// retransmissions or probes unanswered.
+pub(crate) fn time_without_acknowledgement(fd: RawFd) -> Option<machine::Span> {
+    // SAFETY: the struct has only integers.
+    let mut info: libc::tcp_info = unsafe { std::mem::zeroed() };
+    let (into, mut len) = ((&raw mut info).cast(), size_of_val(&info) as libc::socklen_t);
+    // SAFETY: the call writes at most `len` bytes, and both pointers are to live values.
+    let status =
+        unsafe { libc::getsockopt(fd, libc::IPPROTO_TCP, libc::TCP_INFO, into, &raw mut len) };
+    let is_unanswered = status == 0 && info.tcpi_retransmits.max(info.tcpi_probes) >= 2;
+    is_unanswered.then(|| machine::Span::millis(info.tcpi_last_ack_recv.into()))
+}
+
 /// File descriptors reserved for uses other than clients, as in Redis.
 pub const SPARE_FILES: u64 = 32;
 

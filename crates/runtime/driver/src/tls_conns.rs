@@ -119,10 +119,10 @@ impl<M: Machine> Executor<M> {
                 // The session may hold input that arrived with the end of the handshake.
                 self.read_again(conn);
                 self.out.set_client_certificate(certificate);
-                self.call(match *side {
-                    Side::Server(listener) => Event::Accepted { conn, listener, peer },
-                    Side::Client(token, _) => Event::Connected { conn, token, peer },
-                });
+                match *side {
+                    Side::Server(listener) => self.call(Event::Accepted { conn, listener, peer }),
+                    Side::Client(token, _) => self.report_connected(conn, token, peer),
+                }
                 self.out.set_client_certificate(None);
             }
             (None, &Side::Client(token, _)) => {

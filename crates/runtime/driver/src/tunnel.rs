@@ -14,19 +14,19 @@ use crate::buffer::fill;
 use crate::conn::{Conn, Direction, Link};
 use crate::executor::{DeferredEvent, Executor, TUNNELS};
 use crate::stream::{AnyStream, Socket, Stream};
-use crate::{net, sys};
+use crate::{net, silence, sys};
 use frames::{Frame, LogicalId, Violation};
-use machine::{ConnId, Event, Instant, Machine, NetError, Peer, Span, TURN_CONNS, Token};
+use machine::{
+    ConnId, Event, Instant, Machine, NetError, Peer, SocketOption, Span, TURN_CONNS, Token,
+};
 use mio::Interest;
 use mio::unix::SourceFd;
 use multiplexer::{Change, Multiplexer};
 use rustix::fd::AsRawFd;
-use rustix::net::sockopt;
 use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
 use std::mem;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 use stream::{SharedTunnel, Unwritten, lock};
 
 /// The most bytes that are read from a tunnel at once.
@@ -34,12 +34,8 @@ const TUNNEL_INPUT: usize = 128 << 10;
 /// How often that happens in one iteration. It empties the socket's buffer, in which a short
 /// request would wait behind the pipelines of other connections.
 const READS_PER_TURN: usize = 32;
-/// A tunnel ends if its peer has acknowledged nothing for this long. After a longer partition,
-/// TCP's growing delay between retransmissions would hold up all its connections for minutes.
-const SILENCE_TIMEOUT: Span = Span::secs(10);
-/// An idle tunnel sends a TCP keepalive probe this often. Otherwise an end whose clients only wait
-/// for replies would not notice that silence, nor that its peer has therefore closed the tunnel.
-const PROBE_PERIOD: Duration = Duration::from_secs(1);
+/// How long a tunnel without connections waits for its peer's close.
+const CLOSE_TIMEOUT: Span = Span::secs(10);
 /// A tunnel without connections counts towards no other limit, but has a file descriptor.
 const MAX_CLOSING: usize = 16;
 /// An accepted logical connection reports a made-up port below this one, where Linux's ephemeral
@@ -114,14 +110,13 @@ impl<M: Machine> Executor<M> {
         let (conn, registry) = (self.conns.get(id)?, &self.sockets.registry);
         let Link::Local(stream @ AnyStream::Socket(_)) = &mut conn.link else { return None };
         let (fd, tunnels) = (stream.fd().try_clone_to_owned().ok()?, &mut self.sockets.tunnels);
-        sockopt::set_tcp_user_timeout(&fd, (SILENCE_TIMEOUT.0 / 1_000_000) as u32).ok()?;
-        net::tune(&fd, Some(PROBE_PERIOD));
         let (peer, key) = (net::peer(&fd).ok()?, tunnels.last_key + 1);
         stream.deregister(registry);
         let (token, interest) =
             (mio::Token(TUNNELS + key), Interest::READABLE | Interest::WRITABLE);
         registry.register(&mut SourceFd(&fd.as_raw_fd()), token, interest).ok()?;
-        conn.fd = fd.as_raw_fd();
+        let raw_fd = fd.as_raw_fd();
+        (conn.fd, conn.acknowledged) = (raw_fd, None);
         let shared = Arc::new(SharedTunnel {
             key,
             socket: Socket(fd),
@@ -136,6 +131,7 @@ impl<M: Machine> Executor<M> {
         tunnels.all.insert(key, tunnel);
         tunnels.last_key = key;
         lock(&tunnels.unwritten).push(key);
+        self.probe_peer(raw_fd);
         Some(())
     }
 
@@ -181,6 +177,21 @@ impl<M: Machine> Executor<M> {
         let stream = AnyStream::Tunneled(Tunneled { tunnel: Arc::clone(tunnel), id });
         if let Some(conn) = self.adopt(Conn::new(stream, Direction::Outgoing)) {
             self.call(Event::Connected { conn, token, peer: &peer });
+        }
+    }
+
+    /// Ends the tunnels whose output is not acknowledged.
+    pub(crate) fn end_silent_tunnels(&mut self) {
+        let mut silent = Vec::new();
+        for (key, tunnel) in &self.sockets.tunnels.all {
+            let socket = &tunnel.shared.socket.0;
+            if silence::is_silent(socket.as_raw_fd()) {
+                net::set_option(socket, SocketOption::ResetOnClose);
+                silent.push(*key);
+            }
+        }
+        for key in silent {
+            self.end_tunnel(key);
         }
     }
 
@@ -331,7 +342,7 @@ impl<M: Machine> Executor<M> {
         }
         drop(multiplexer);
         if !mem::replace(&mut tunnel.is_closing, true) {
-            tunnels.close_deadlines.push_back((self.now.mono + SILENCE_TIMEOUT, key));
+            tunnels.close_deadlines.push_back((self.now.mono + CLOSE_TIMEOUT, key));
         }
         if tunnels.close_deadlines.len() > MAX_CLOSING
             && let Some((_, oldest)) = tunnels.close_deadlines.pop_front()

@@ -4,6 +4,7 @@ mod conformance;
 mod connect;
 mod event_loop;
 mod process;
+mod silence;
 mod tls_links;
 mod tunnels;
 

@@ -105,6 +105,10 @@ impl Node {
         session.modes.needs_in_sync = reads;
         session.modes.readonly |= reads;
         session.set_gates();
+        if !is_off {
+            // The connections that a proxy has given up in a partition would use up `maxclients`.
+            cx.out.act(Action::EndWhenSilent { conn: session.conn });
+        }
         // The user that the proxy's own certificate names is not the client's.
         if has_no_user {
             session.log_out(self.config.admission.acl.default_user());
