@@ -200,7 +200,7 @@ pub(crate) fn client(
 ) -> Handled {
     match id {
         CommandId::ClientId => {
-            session.modes.must_stay = true;
+            session.modes.knows_id = true;
             reply.integer(session.id as i64);
         }
         CommandId::ClientGetname if session.label.name.is_empty() => reply.null(),

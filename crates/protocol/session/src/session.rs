@@ -358,7 +358,9 @@ pub struct Modes {
     pub needs_in_sync: bool,
     /// It is the connection of a cluster's proxy, which reads push messages in RESP2 too.
     pub is_relayed: bool,
-    /// Its ID or its user is known only to this server, so no proxy can continue it elsewhere.
+    /// It has sent CLIENT ID.
+    pub knows_id: bool,
+    /// Its user or its invalidations depend on this server, so no proxy can continue it elsewhere.
     pub must_stay: bool,
     /// CLIENT MAINT_NOTIFICATIONS.
     pub notifications: Notifications,
@@ -537,6 +539,11 @@ pub struct Sessions {
 }
 
 impl Sessions {
+    /// No sessions. Their IDs will follow this one.
+    pub fn with_ids_after(last_id: u64) -> Self {
+        Sessions { last_id, ..Sessions::default() }
+    }
+
     /// Opens a session for a new connection.
     pub fn open(&mut self, conn: ConnId, peer: Peer, now: Instant, user: &Arc<User>) {
         self.last_id += 1;

@@ -76,7 +76,7 @@ struct PrefixClients {
 struct Invalidation {
     /// `None`: all keys.
     key: Option<Box<[u8]>>,
-    /// The client IDs to notify. Unused if `key` is `None`, which goes to all tracking clients.
+    /// The client IDs to notify. Empty: all tracking clients, after a flush.
     readers: Vec<u64>,
     /// The ID of the writer; 0: no client.
     by: u64,
@@ -203,8 +203,19 @@ impl Tracking {
         }
         self.items = 0;
         // Several databases may be flushed at once; one message is enough.
-        if self.invalidations.last().is_none_or(|last| last.key.is_some()) {
+        if self.invalidations.last().is_none_or(|last| !last.readers.is_empty()) {
             self.invalidations.push(Invalidation { key: None, readers: Vec::new(), by });
+        }
+    }
+
+    /// Keeps a proxy from continuing the target of a session's invalidations on another server,
+    /// where it would get none. The proxy recognises a target by its first invalidation.
+    pub fn bind_redirect_target(&mut self, session: &Session, sessions: &mut Sessions) {
+        let target = session.push.tracked.as_ref().and_then(|own| sessions.conn(own.redirect));
+        let Some(target) = target.and_then(|conn| sessions.get_mut(conn)) else { return };
+        target.modes.must_stay = true;
+        if target.resumable.is_some() && target.protocol == Protocol::Resp3 {
+            self.invalidations.push(Invalidation { key: None, readers: vec![session.id], by: 0 });
         }
     }
 
@@ -239,7 +250,10 @@ impl Tracking {
     pub fn send(&mut self, sessions: &mut Sessions, out: &mut Out) {
         for Invalidation { key, readers, by } in std::mem::take(&mut self.invalidations) {
             let Some(key) = key else {
-                self.clients.iter().for_each(|id| send_invalidation(*id, None, sessions, out));
+                let is_meant = |id: &&u64| readers.is_empty() || readers.contains(id);
+                for id in self.clients.iter().filter(is_meant) {
+                    send_invalidation(*id, None, sessions, out);
+                }
                 continue;
             };
             for id in readers {

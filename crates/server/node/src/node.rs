@@ -193,6 +193,11 @@ impl Node {
         mut file_ids: FileIds,
     ) -> Self {
         let forwarder = setup.proxy.filter(|_| !clustered);
+        // A client keeps its connection in a failover, and its old ID must not be another client's
+        // on the new primary. The IDs stay exact as the numbers of JavaScript.
+        let first_ids =
+            if setup.config.is_replica_set() { Random::new(seed).number() >> 44 << 32 } else { 0 };
+        let sessions = Sessions::with_ids_after(first_ids);
         Node {
             data: new_store(&setup, seed),
             stream: ReplicationStream::new(new_id(&mut random)),
@@ -209,7 +214,7 @@ impl Node {
             turn_began: Instant::default(),
             next_cron: Instant::default(),
             specs: specs(),
-            sessions: Sessions::default(),
+            sessions,
             active_gates: 0,
             average_reply_len: 0,
             statistics: Statistics::new(1),

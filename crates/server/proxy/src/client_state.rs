@@ -72,6 +72,9 @@ pub(crate) struct ClientState {
     last_command: Option<&'static Command>,
     /// The number of its latest blocking pop, or 0.
     last_pop: u64,
+    /// Whether it has sent CLIENT ID, and a command that may block.
+    knows_id: bool,
+    has_blocked: bool,
     /// The servers of a replica set share their script cache, so SCRIPT LOAD need not be repeated.
     is_in_replica_set: bool,
     is_watching: bool,
@@ -267,9 +270,11 @@ impl ClientState {
     }
 
     /// Whether a new server that gets the requests after [`Self::settled`] would continue as the
-    /// old one. It might accept a command that the old one has refused to queue.
+    /// old one. It might accept a command that the old one has refused to queue. And it gives the
+    /// client another ID, so that CLIENT UNBLOCK with the old one would leave the client blocked.
     pub(crate) fn can_resume(&self) -> bool {
         self.replies.is_idle()
+            && !(self.knows_id && self.has_blocked)
             && !self.has_failed_in_transaction
             && self.subscriber.as_ref().is_none_or(|own| own.can_resume())
     }
@@ -321,9 +326,13 @@ impl ClientState {
     ) -> Result<(), Disconnect> {
         (self.sent, self.last_command) = (self.sent + 1, command);
         let id = command.map(|command| command.id);
+        if command.is_some_and(|command| command.flags.has(flag::BLOCKING)) {
+            self.has_blocked = true;
+        }
         if command.is_some_and(is_blocking_pop) {
             self.last_pop = self.sent;
         }
+        self.knows_id |= id == Some(CommandId::ClientId);
         // The new server would confirm earlier writes without knowing their offset.
         if self.has_moved && matches!(id, Some(CommandId::Wait | CommandId::Waitaof)) {
             return Err(Disconnect);
@@ -390,7 +399,13 @@ impl ClientState {
     #[inline]
     pub(crate) fn on_whole_reply(&mut self, reply: &[u8]) -> Result<(), Disconnect> {
         self.has_failed = is_error(reply);
-        if self.is_invalidation(reply) { Ok(()) } else { self.on_reply_end() }
+        if !self.is_invalidation(reply) {
+            return self.on_reply_end();
+        } else if !self.is_tracking() {
+            // Another client redirects its invalidations here, by an ID that only one server knows.
+            self.pin();
+        }
+        Ok(())
     }
 
     #[inline]

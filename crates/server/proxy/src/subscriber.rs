@@ -16,9 +16,18 @@ pub(crate) const MAX_HELD: usize = 1 << 20;
 const MAX_SUBSCRIPTIONS_LEN: usize = 256 << 10;
 const NAME_OVERHEAD: usize = 48;
 const MAX_HEADER_LEN: usize = 64;
-/// How the channels begin on which a server publishes its own messages, such as keyspace
-/// notifications and `+switch-master`. No other server has those messages.
-const LOCAL_PREFIXES: [&[u8]; 2] = [b"__", b"+"];
+/// How the channels begin on which a server publishes its own messages: notifications about keys
+/// and fields, invalidations, and a new primary. No other server has those messages.
+const LOCAL_PREFIXES: [&[u8]; 8] = [
+    b"__keyspace@",
+    b"__keyevent@",
+    b"__subkeyspace@",
+    b"__subkeyevent@",
+    b"__subkeyspaceitem@",
+    b"__subkeyspaceevent@",
+    b"__redis__:invalidate",
+    b"+switch-master",
+];
 
 /// The client has to be disconnected.
 #[derive(Debug)]
@@ -247,7 +256,10 @@ mod tests {
         for (confirmations, can_resume) in [
             ("subscribe news; psubscribe user.*; ssubscribe __shard", true),
             ("subscribe _a; psubscribe _b*", true),
+            ("subscribe __Booksleeve_MasterChanged; subscribe +1; psubscribe __app:*", true),
             ("subscribe __keyevent@0__:del", false),
+            ("subscribe __redis__:invalidate", false),
+            ("psubscribe __subkeyspaceitem@0__:*", false),
             ("subscribe +switch-master", false),
             ("psubscribe __key*", false),
             ("psubscribe ?_key*", false),

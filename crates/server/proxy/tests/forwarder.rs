@@ -543,7 +543,9 @@ fn a_client_is_disconnected_if_a_request_in_flight_cannot_be_repeated() {
         ("RENAMED", "", false),
         ("BLPOP a 0; XREAD BLOCK 0 STREAMS log $", "", false),
         ("CLIENT MAINT_NOTIFICATIONS ON", "", true),
-        ("CLIENT ID", ":4\r\n", false),
+        ("CLIENT ID", ":4\r\n", true),
+        ("CLIENT ID; BLPOP jobs 0", ":4\r\n", false),
+        ("CLIENT ID", ":4\r\n>2\r\n$10\r\ninvalidate\r\n_\r\n", false),
         ("AUTH token", "", false),
         ("GET a", &format!("$2000000\r\n{}", "x".repeat(1 << 20)), false),
     ] {
@@ -682,10 +684,10 @@ fn a_cursor_continues_only_on_a_server_that_shares_it() {
 #[test]
 fn a_request_that_binds_a_client_waits_for_the_greeting() {
     let mut bench = Bench::in_replica_set();
-    assert_eq!(bench.pass_on(CLIENT, SERVER, &encode("CLIENT ID")), "");
+    assert_eq!(bench.pass_on(CLIENT, SERVER, &encode("MONITOR")), "");
     bench.pass_on(SERVER, CLIENT, GREETED);
-    let sent = bench.pass_on(CLIENT, SERVER, &encode("CLIENT ID"));
-    assert_eq!(sent, encode("holdfast:notice leave; CLIENT ID"));
+    let sent = bench.pass_on(CLIENT, SERVER, &encode("MONITOR"));
+    assert_eq!(sent, encode("holdfast:notice leave; MONITOR"));
 }
 
 #[test]

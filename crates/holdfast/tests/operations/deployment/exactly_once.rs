@@ -191,7 +191,7 @@ fn such_a_client_keeps_its_user_and_its_transaction() {
     let [mut restricted, mut identified] = [(); 2].map(|()| connect(port));
     expect(port, "ACL SETUSER auth on >auth +get ~*", "OK");
     restricted.line("HELLO 3 AUTH auth auth SETNAME auth");
-    identified.line("CLIENT ID");
+    identified.lines(&["CLIENT ID", "SENTINEL MASTERS"]);
     watching.ok("WATCH k");
     queueing.lines(&["HELLO 3 SETNAME worker", "MULTI", "INCR k"]);
     subscriber.line("SUBSCRIBE news");
@@ -202,7 +202,7 @@ fn such_a_client_keeps_its_user_and_its_transaction() {
     assert_eq!(watching.lines(&["MULTI", "SET k 7", "EXEC"])[2], "(null)");
     assert_eq!(queueing.lines(&["EXEC", "CLIENT GETNAME", "WAIT 2 0"]), ["[:1]", "worker", ":2"]);
     assert!(restricted.line("CONFIG GET port").starts_with("-NOPERM"));
-    assert_eq!([subscriber.rest(), identified.rest()], ["", ""]);
+    assert_eq!([subscriber.rest(), identified.line("PING")], ["", "+PONG"]);
     anonymous.send(&requests(["GET k"]));
     assert!(anonymous.rest_or_reply().contains("NOAUTH"));
 }
@@ -360,6 +360,34 @@ fn xread_of_new_entries_gets_those_that_were_added_during_a_failover() {
             assert_eq!(tailing.replies(1), [format!("[[log [[{number}-0 [f v]]]]]")]);
         }
     }
+}
+
+#[test]
+fn stackexchange_redis_continues_but_the_target_of_invalidations_does_not() {
+    let mut set = start("lossless-lease 3000", false);
+    let port = set.proxy(SPARE);
+    let [mut interactive, mut subscriber, mut target, mut caching] =
+        [(); 4].map(|()| connect(port));
+    for client in [&mut interactive, &mut subscriber] {
+        client.lines(&["CLIENT SETNAME web", "CLIENT SETINFO lib-name SE.Redis", "CLIENT ID"]);
+    }
+    interactive.lines(&[
+        "CONFIG GET databases",
+        "SENTINEL MASTERS",
+        "INFO server",
+        "CLUSTER NODES",
+    ]);
+    interactive.lines(&["GET __Booksleeve_TieBreak", "ECHO tracer", "SET k v"]);
+    subscriber.line("SUBSCRIBE __Booksleeve_MasterChanged");
+    target.line("HELLO 3");
+    let old_id = target.integer("CLIENT ID");
+    caching.ok(&format!("CLIENT TRACKING ON REDIRECT {old_id}"));
+    replace_primary(&mut set, Fault::Kill);
+
+    assert_eq!(interactive.line("PUBLISH __Booksleeve_MasterChanged *"), ":1");
+    assert_eq!(subscriber.replies(1), ["[message __Booksleeve_MasterChanged *]"]);
+    assert!(target.rest().contains("invalidate"));
+    assert!(interactive.integer("CLIENT ID").abs_diff(old_id) > 1 << 31);
 }
 
 #[test]

@@ -90,7 +90,10 @@ impl Node {
             CommandId::ClientPause => self.begin_pause(args, cx.now, &mut reply),
             CommandId::ClientTracking => {
                 match session::track(&args[2..], session, &self.sessions, &mut self.tracking) {
-                    Ok(()) => reply.ok(),
+                    Ok(()) => {
+                        self.tracking.bind_redirect_target(session, &mut self.sessions);
+                        reply.ok();
+                    }
                     Err(error) => reply.error(&error),
                 }
             }

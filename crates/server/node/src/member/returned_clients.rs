@@ -72,6 +72,7 @@ impl Node {
                 answered: login
                     .into_iter()
                     .chain(ClientSettings::of(session).requests_after(&ClientSettings::default()))
+                    .chain(session.modes.knows_id.then(|| encoded(&["CLIENT", "ID"])))
                     .chain(transaction(session))
                     .collect(),
                 unanswered: unanswered.unwrap_or_default(),
@@ -87,8 +88,8 @@ impl Node {
 fn can_move(session: &Session) -> bool {
     let Modes { readonly, no_evict, no_touch, redirect, tls, notifications, .. } = session.modes;
     // The next server derives `is_own_user` from the login.
-    let is_own_user = session.modes.is_own_user;
-    let others = Modes { is_proxied: true, is_own_user, ..Modes::default() };
+    let Modes { is_own_user, is_observer, knows_id, .. } = session.modes;
+    let others = Modes { is_proxied: true, is_own_user, is_observer, knows_id, ..Modes::default() };
     let restorable = Modes { readonly, no_evict, no_touch, redirect, tls, notifications, ..others };
     let mut waiting = session.waiting;
     waiting.end(Awaited::Pause);

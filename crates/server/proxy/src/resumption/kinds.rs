@@ -61,7 +61,7 @@ impl Kind {
             | Id::ClientNoEvict
             | Id::Role => Kind::Harmless,
             _ if is_subscription(command) => Kind::Subscription,
-            _ if command.id == Id::ClientId || pins(command) => Kind::Binding,
+            _ if pins(command) => Kind::Binding,
             _ if command.flags.has(flag::ADMIN) => Kind::Unrepeatable,
             _ => Kind::Harmless,
         }
