@@ -58,7 +58,7 @@ fn latency_events_are_recorded() {
     assert_eq!(client.line("LATENCY GRAPH nosuch"), none);
     assert_eq!(client.line("LATENCY RESET nosuch"), ":0");
     assert_eq!(client.line("LATENCY RESET"), ":1");
-    assert!(client.line("LOLWUT").contains("Redis ver. 7.2"));
+    assert!(client.line("LOLWUT").contains("Redis ver. 7.4"));
 }
 
 #[test]

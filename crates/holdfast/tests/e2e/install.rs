@@ -46,8 +46,8 @@ fn install_creates_the_links_and_files() {
         "{said}"
     );
     for (name, argument, start) in [
-        ("redis-server", "--version", "Redis server v=7.2"),
-        ("redis-sentinel", "--version", "Redis server v=7.2"),
+        ("redis-server", "--version", "Redis server v=7.4"),
+        ("redis-sentinel", "--version", "Redis server v=7.4"),
         ("create-cluster", "--help", "Usage: create-cluster [start|create"),
         ("nutcracker", "--version", "This is nutcracker-0.5"),
     ] {

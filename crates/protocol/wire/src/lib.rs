@@ -28,8 +28,9 @@ pub mod words;
 
 pub use error::ProtocolError;
 
-/// The Redis version that Holdfast is compatible with and reports to clients.
-pub const REDIS_VERSION: &str = "7.2.4";
+/// The Redis version that Holdfast reports to clients. Libraries refuse client-side caching below
+/// 7.4. From 8.0 on they expect the modules and data types that come with Redis 8.
+pub const REDIS_VERSION: &str = "7.4.0";
 
 /// The Valkey version whose commands and files Holdfast supports. Valkey sends a replica that does
 /// not report it an older RDB format, and fails if that cannot hold the data.
