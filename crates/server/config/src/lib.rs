@@ -82,7 +82,7 @@ pub struct Config {
     pub databases: u32,
     /// `cluster-databases`, which replaces that in a cluster.
     pub cluster_databases: u32,
-    /// `hash-seed`; empty: a random one, or that of the deployment.
+    /// `hash-seed`; empty: a random one. A deployment's seed takes precedence.
     pub hash_seed: String,
     /// Which clients and requests are accepted.
     pub admission: Admission,

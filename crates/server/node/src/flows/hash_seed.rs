@@ -1,20 +1,20 @@
-//! Which hash seed the keyspace has: the directive's, the deployment's, or this server's own.
+//! Which hash seed the keyspace has: the deployment's, the directive's, or this server's own.
 
 use crate::hash_seed;
 use crate::node::Node;
 
 impl Node {
-    /// The seed that the keyspace should have.
+    /// The seed that the keyspace should have. The directives of a deployment's servers may differ,
+    /// so only that of its founder counts.
     pub(crate) fn hash_seed(&self) -> &str {
         let configured = Some(self.config.hash_seed.as_str()).filter(|seed| !seed.is_empty());
-        configured.or(self.shared.get().hash_seed()).unwrap_or(&self.own_hash_seed)
+        self.shared.get().hash_seed().or(configured).unwrap_or(&self.own_hash_seed)
     }
 
     /// Whether a cursor of this server is valid on the others.
     pub(crate) fn has_shared_hash_seed(&self) -> bool {
-        let is_shared =
-            !self.config.hash_seed.is_empty() || self.shared.get().hash_seed().is_some();
-        is_shared && self.data.keyspace.hasher() == hash_seed::hasher(self.hash_seed())
+        let shared = self.shared.get().hash_seed();
+        shared.is_some_and(|seed| self.data.keyspace.hasher() == hash_seed::hasher(seed))
     }
 
     /// Gives the keyspace that seed, if nothing depends on its present one. A server with keys

@@ -8,6 +8,7 @@ mod backpressure;
 mod blocking;
 mod busy_scripts;
 mod clients;
+mod cursors;
 mod demotion;
 mod deployment;
 mod deployment_defaults;
