@@ -3,7 +3,6 @@
 //! A client can be moved while no request is unanswered, and its [`ClientSettings`] are all of its
 //! state on the server.
 
-use crate::maintenance::is_redis_py;
 use crate::reads::is_replica_read;
 pub(crate) use crate::subscriber::Disconnect;
 use crate::subscriber::Subscriber;
@@ -199,10 +198,6 @@ impl ClientState {
             && self.changes.is_empty()
             && !self.in_transaction
             && !self.is_watching
-    }
-
-    pub(crate) fn is_redis_py(&self) -> bool {
-        is_redis_py(self.settings.library_name())
     }
 }
 

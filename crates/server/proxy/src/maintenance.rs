@@ -32,16 +32,17 @@ pub(crate) struct Recipient {
     pub(crate) connected_at: Instant,
     /// When it was last notified, which may have been before an aborted shutdown.
     pub(crate) notified_at: Option<Instant>,
-    /// On an idle connection of redis-py, unread data would hide the later close from its pool.
-    pub(crate) is_idle_redis_py: bool,
+    /// It awaits no reply, and its library [reads only then](reads_only_replies).
+    pub(crate) is_not_reading: bool,
     /// The port that it has connected to.
     pub(crate) port: u16,
     pub(crate) is_read_port: bool,
 }
 
-/// Whether the argument of CLIENT SETINFO LIB-NAME names redis-py, possibly with its user.
-pub(crate) fn is_redis_py(library: &[u8]) -> bool {
-    library.starts_with(b"redis-py")
+/// Whether the argument of CLIENT SETINFO LIB-NAME names a library that leaves its idle connections
+/// unread. An unread notification would hide the later close of such a connection from its pool.
+pub(crate) fn reads_only_replies(library: &[u8]) -> bool {
+    library.starts_with(b"redis-py") || library.starts_with(b"go-redis")
 }
 
 impl Maintenance {
@@ -62,7 +63,7 @@ impl Maintenance {
 
     /// The message for a client, if it should get one now.
     pub(crate) fn notification(&self, client: &Recipient, now: Instant) -> Option<Vec<u8>> {
-        let is_wanted = client.wanted != Notifications::Off && !client.is_idle_redis_py;
+        let is_wanted = client.wanted != Notifications::Off && !client.is_not_reading;
         let is_due = now >= self.notifies_from.max(client.connected_at + MIN_AGE);
         if !is_wanted || !is_due || client.notified_at >= Some(self.notifies_from) {
             return None;

@@ -1,6 +1,8 @@
 //! The forwarder, which connects clients of a port to the current primary, on virtual time.
 
-use connector::{HoldRoute, ReplicaSetRoute, Route, RouteTls, Target};
+use connector::{
+    HoldRoute, MaintenanceAddress, MoveClients, ReplicaSetRoute, Route, RouteTls, Target,
+};
 use machine::{
     Action, Address, CloseReason, ConnId, Detail, Event, Machine, NetError, Now, Out, Peer, Span,
     Stopwatch, Token,
@@ -617,6 +619,22 @@ fn a_fetched_reply_can_return_a_setting_to_its_default() {
     bench.pass_on(NEXT_SERVER, NEXT_SERVER, &format!("{GREETED}+OK\r\n"));
     let sent = bench.pass_on(NEXT_SERVER, NEXT_SERVER, "$9\r\n+OK\r\n:5\r\n\r\n");
     assert_eq!(sent, encode("SELECT 0"));
+}
+
+#[test]
+fn a_library_that_leaves_idle_connections_unread_is_notified_with_its_next_reply() {
+    for (library, is_early) in
+        [("node-redis", true), ("redis-py", false), ("go-redis(,go1)", false)]
+    {
+        let setup = format!("CLIENT SETINFO LIB-NAME {library}; CLIENT MAINT_NOTIFICATIONS ON");
+        let mut bench = Bench::after_requests(&format!("HELLO 3; {setup}"));
+        let address = MaintenanceAddress::parse("db.example").expect("an address");
+        let message = Box::new(MoveClients { address, timeout: Span::secs(6) });
+        bench.call(Event::Message { from: Address(0), message });
+        bench.pass(3000);
+        assert_eq!(bench.sent_to(CLIENT).contains("MOVING"), is_early, "{library}");
+        assert_eq!(bench.pass_on(CLIENT, CLIENT, &encode("GET k")).contains("MOVING"), !is_early);
+    }
 }
 
 const TAIL_READ: &str = "XREAD BLOCK 0 STREAMS log $";

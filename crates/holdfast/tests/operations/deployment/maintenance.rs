@@ -32,7 +32,7 @@ fn stop_with_notifications(port: u16, process: &mut Process) {
     let mut eager = subscribe(port, "node-redis", "internal-fqdn");
     let mut without_address = subscribe(port, "node-redis", "none");
     let mut lazy = subscribe(port, "redis-py(celery)", "internal-ip");
-    let (mut queueing, mut plain) = (subscribe(port, "go-redis", "external-ip"), connect(port));
+    let (mut queueing, mut plain) = (subscribe(port, "Lettuce", "external-ip"), connect(port));
     queueing.lines(&["MULTI", "INCR {a}queued"]);
     process.signal(Signal::TERM);
 

@@ -2,7 +2,7 @@
 
 use super::{Forwarder, WaitingClient};
 use crate::client::Client;
-use crate::maintenance::Recipient;
+use crate::maintenance::{Recipient, reads_only_replies};
 use crate::readers::Failure;
 use connector::{DRAIN_TIME, Route};
 use machine::{ConnId, Instant, Out, Span};
@@ -42,7 +42,7 @@ impl Forwarder {
             connected_at: client.connected_at,
             notified_at: client.notified_at,
             wanted: client.state.notifications(),
-            is_idle_redis_py: client.state.is_redis_py()
+            is_not_reading: reads_only_replies(client.state.settings().library_name())
                 && !client.state.awaits_replies()
                 && !self.readers.is_busy(conn),
             port: client.port,

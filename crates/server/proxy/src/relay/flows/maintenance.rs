@@ -1,7 +1,7 @@
 //! Sends maintenance notifications before a stop, and waits for their clients to leave.
 
 use super::{Context, Relay};
-use crate::maintenance::{Maintenance, Recipient, is_redis_py};
+use crate::maintenance::{Maintenance, Recipient, reads_only_replies};
 use crate::relay::clients::client::Client;
 use crate::relay::frontends::Frontends;
 use machine::{ConnId, Instant, Out, Peer};
@@ -58,7 +58,7 @@ fn notify(
         connected_at: session.activity.since,
         notified_at: client.notified_at,
         wanted: session.modes.notifications,
-        is_idle_redis_py: is_redis_py(session.label.library[0].as_bytes())
+        is_not_reading: reads_only_replies(session.label.library[0].as_bytes())
             && client.replies.is_empty(),
         port: local.port(),
         is_read_port: frontends.is_read_port(&session.peer),
