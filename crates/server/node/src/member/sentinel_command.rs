@@ -55,8 +55,7 @@ impl Node {
             }
             (Id::SentinelGetMasterAddrByName | Id::SentinelGetPrimaryAddrByName, _) => {
                 // The client then asks another server.
-                let Some(primary) = primary.filter(|_| self.member.get().proxy_route.has_target())
-                else {
+                let Some(primary) = primary.filter(|own| self.is_primary_confirmed(own)) else {
                     return reply.null_array();
                 };
                 reply.array(2);
@@ -112,9 +111,17 @@ impl Node {
         located.collect::<std::collections::BTreeMap<_, _>>().into_iter()
     }
 
+    /// Whether clients should connect to the primary that this server knows. A primary without its
+    /// lease may be cut off from the other servers, which have then elected a successor.
+    fn is_primary_confirmed(&self, address: &Address) -> bool {
+        let is_own = self.identity().is_some_and(|own| own.address == *address);
+        let lacks_lease = is_own && self.is_member() && !self.member.is_serving();
+        self.member.get().proxy_route.has_target() && !lacks_lease
+    }
+
     fn primary_fields(&self, address: &Address) -> Fields {
         let own = self.peer_reports().find(|(at, _)| *at == address).map(|(_, report)| report);
-        let is_down = !self.member.get().proxy_route.has_target()
+        let is_down = !self.is_primary_confirmed(address)
             || self.member.get().lossless.protocol().is_vacant();
         let flags = if is_down { "s_down,o_down,master" } else { "master" };
         let name = self.config.deployment.name.clone();

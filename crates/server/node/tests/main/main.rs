@@ -33,6 +33,7 @@ mod restart_policy;
 mod restarts;
 mod script_limit;
 mod scripts;
+mod sentinel_clients;
 mod streams;
 mod turns;
 mod two_kinds;
