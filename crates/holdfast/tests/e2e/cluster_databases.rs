@@ -137,3 +137,11 @@ fn a_replica_applies_nothing_after_a_select_that_it_cannot_follow() {
     client.wait_for_info("master_diverged", "1");
     assert_eq!(client.lines(&["REPLICAOF NO ONE", "GET a"]), ["+OK", "zero"]);
 }
+
+#[test]
+fn the_clients_of_a_proxy_learn_how_many_databases_they_can_select() {
+    let server = Server::with(&["--cluster-enabled", "yes", "--cluster-databases", "3"]);
+    let mut proxy = server.client();
+    proxy.ok("DEPLOYMENT PROXIED");
+    assert_eq!(proxy.line("CONFIG GET databases"), "[databases 3]");
+}

@@ -90,7 +90,12 @@ impl Node {
             CommandId::ConfigGet => {
                 let databases = self.databases_of(session);
                 let permissions = Permissions { user: session.user(), databases };
-                config::get(&self.settings(), &args[2..], &permissions, reply);
+                let mut settings = self.settings();
+                if session.modes.is_relayed {
+                    // The clients of a cluster's proxy take it for a single server.
+                    settings.databases = settings.cluster_databases;
+                }
+                config::get(&settings, &args[2..], &permissions, reply);
             }
             CommandId::ConfigResetstat => {
                 self.reset_statistics(cx.out);
