@@ -64,17 +64,6 @@ impl Process {
                 self.deliver_after(200_000, Incoming::Resolved(token, found), core);
             }
             Action::Close { conn, flush } => self.close(conn, flush, core),
-            Action::Transfer { conn, to, listener } => {
-                let from = (self.id, self.incarnation, conn);
-                core.schedule(core.time, SimEvent::Transfer { from, to, listener });
-            }
-            Action::Return { conn, to, prefix } => {
-                let Some(end) = self.conn(conn).filter(|end| !end.closing) else { return };
-                end.rest.splice(..0, prefix);
-                end.paused = true;
-                let (from, listener) = ((self.id, self.incarnation, conn), Token::RETURNED);
-                core.schedule(core.time, SimEvent::Transfer { from, to, listener });
-            }
             // A stream here has TLS from its beginning, or not at all.
             Action::StartTls { conn } => self.close(conn, false, core),
             Action::HalfClose { conn } => self.half_close(conn, core),

@@ -60,8 +60,6 @@ pub(crate) enum SimEvent {
     Deliver { process: u32, life: Option<u32>, what: Incoming },
     /// A message arrives from another state machine, unless the sending incarnation has died.
     Message { from: Address, life: u32, to: Address, message: AnyMessage },
-    /// A connection passes from a process and its incarnation to another state machine.
-    Transfer { from: (u32, u32, machine::ConnId), to: Address, listener: machine::Token },
     /// A connection attempt times out.
     ConnectTimeout(StreamId),
 }

@@ -3,7 +3,7 @@
 use crate::core::{Core, InboundPolicy, SimEvent};
 use crate::network::{Holder, InFlight, Packet, StreamId};
 use crate::process::{Incoming, Process};
-use machine::{Address, CloseReason, ConnId, NetError, Peer, Token};
+use machine::{NetError, Peer};
 use std::time::Instant;
 
 /// Executes one event.
@@ -52,7 +52,6 @@ pub(crate) fn dispatch(what: SimEvent, core: &mut Core, processes: &mut [Process
                 process.receive(Incoming::Message(from, message), core);
             }
         }
-        SimEvent::Transfer { from, to, listener } => transfer(from, to, listener, core, processes),
         SimEvent::ConnectTimeout(stream) => {
             fail_connect(stream, NetError::TimedOut, core, processes);
         }
@@ -188,35 +187,6 @@ fn accept_connect(stream: StreamId, core: &mut Core, processes: &mut [Process]) 
     state.ends[1].holder = Holder::Process(process.id, life, conn);
     process.receive(Incoming::Accepted(conn, token, Peer::Tcp { remote, local }), core);
     core.transmit(stream, 1, Packet::SynAck);
-}
-
-fn transfer(
-    (from, life, id): (u32, u32, ConnId),
-    to: Address,
-    token: Token,
-    core: &mut Core,
-    processes: &mut [Process],
-) {
-    let sender = &mut processes[from as usize];
-    let conn = sender.conns.get_mut(id.0 as usize).filter(|_| sender.incarnation == life);
-    let Some(conn) = conn.and_then(Option::take) else { return };
-    sender.receive(Incoming::Closed(id, CloseReason::Local), core);
-    let is_listening =
-        core.network.listeners.values().any(|listener| {
-            listener.0 == to.0 && (listener.2 == token || token == Token::RETURNED)
-        });
-    let Some(state) = core.network.streams.get_mut(&conn.stream).filter(|_| is_listening) else {
-        return core.close_end(conn.stream, conn.side);
-    };
-    let peer = Peer::Tcp { remote: state.ends[0].address, local: state.ends[1].address };
-    let recipient = &mut processes[to.0 as usize];
-    let id = recipient.add_conn(conn.stream, conn.side);
-    state.ends[conn.side].holder = Holder::Process(to.0, recipient.incarnation, id);
-    if let Some(end) = recipient.conn(id) {
-        (end.offer, end.rest) = (!conn.rest.is_empty(), conn.rest);
-    }
-    recipient.receive(Incoming::Accepted(id, token, peer), core);
-    recipient.ready(id, core);
 }
 
 fn connected(stream: StreamId, core: &mut Core, processes: &mut [Process]) {

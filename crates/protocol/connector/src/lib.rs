@@ -11,7 +11,6 @@ extern crate alloc;
 mod connect;
 mod drain;
 mod protocol;
-mod returned;
 mod route;
 
 pub use connect::{ConnectAttempt, Target};
@@ -19,7 +18,6 @@ pub use drain::{
     ClientsMoved, DRAIN_TIME, KeepClients, MaintenanceAddress, MoveClients, is_blocking_pop,
 };
 pub use protocol::{Credentials, LineTooLong, line};
-pub use returned::ReturnedClient;
 pub use route::{
     DeploymentMap, HoldRoute, ProxyTransport, ReplicaSetRoute, Route, RouteTls, ShardRoute, SlotMap,
 };

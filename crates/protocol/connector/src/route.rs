@@ -4,7 +4,6 @@ use crate::{Credentials, Target};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::IpAddr;
-use machine::Token;
 
 /// Tells the proxy where to forward the connections to a port.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -15,9 +14,6 @@ pub struct Route {
     pub port: u16,
     /// The server. Port 0 means that none is known, so that clients wait for one.
     pub target: Target,
-    /// If the sender of the route is that server: its listener, which gets the sockets of new
-    /// clients. It then has to close them when the route changes.
-    pub listener: Option<Token>,
     /// Clients with a public address are rejected. The server sees only the proxy's address.
     pub private_only: bool,
 }

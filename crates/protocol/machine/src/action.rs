@@ -34,8 +34,6 @@ impl Token {
     pub const IN_PROCESS: Token = Token(u64::MAX);
     /// In place of the listener, for a connection after [`Action::StartTls`].
     pub const STARTED_TLS: Token = Token(u64::MAX - 1);
-    /// In place of the listener, for a connection from [`Action::Return`].
-    pub const RETURNED: Token = Token(u64::MAX - 2);
 }
 
 /// Identifies an open file; chosen by the state machine, reusable after [`FileOp::Close`].
@@ -399,29 +397,6 @@ pub enum Action {
         conn: ConnId,
         /// Whether to write what is queued first.
         flush: bool,
-    },
-    /// Passes an accepted TCP connection, whose reads have been paused since, to another state
-    /// machine of this process. The sender gets [`Event::Closed`], and the recipient
-    /// [`Event::Accepted`]. If the listener is gone, the connection is closed.
-    Transfer {
-        /// The connection.
-        conn: ConnId,
-        /// Recipient.
-        to: Address,
-        /// The recipient's listener, which also decides whether the connection uses TLS.
-        listener: Token,
-    },
-    /// Passes a connection that is in use, and has no queued output, to another state machine of
-    /// this process. It keeps its TLS session and its unconsumed input. The sender gets
-    /// [`Event::Closed`], and the recipient [`Event::Accepted`] with the listener
-    /// [`Token::RETURNED`]. A connection that an I/O thread serves is closed instead.
-    Return {
-        /// The connection.
-        conn: ConnId,
-        /// Recipient.
-        to: Address,
-        /// What the recipient receives before that input, in one piece.
-        prefix: Vec<u8>,
     },
     /// Begins a TLS handshake on an accepted TCP connection, whose reads have been paused since.
     /// The state machine gets [`Event::Closed`], and after a successful handshake

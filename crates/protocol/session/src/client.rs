@@ -199,10 +199,7 @@ pub(crate) fn client(
     reply: &mut Reply<'_>,
 ) -> Handled {
     match id {
-        CommandId::ClientId => {
-            session.modes.knows_id = true;
-            reply.integer(session.id as i64);
-        }
+        CommandId::ClientId => reply.integer(session.id as i64),
         CommandId::ClientGetname if session.label.name.is_empty() => reply.null(),
         CommandId::ClientGetname => reply.bulk(session.label.name.as_bytes()),
         CommandId::ClientSetname => {

@@ -1,7 +1,6 @@
 //! The settings of a client's connection as values, from which a proxy restores them on another
 //! server. Earlier commands are not repeated: they may name a password that has been removed since.
 
-use crate::Session;
 use crate::acl::DEFAULT_USER;
 use crate::connection::hello_options;
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,25 +57,6 @@ struct TrackingOptions {
 
 /// Changes.
 impl ClientSettings {
-    /// The settings of a session, except for its login, its tracking and its fieldsets.
-    pub fn of(session: &Session) -> Self {
-        let (modes, label) = (session.modes, &session.label);
-        // Unlike CLIENT SETNAME, HELLO needs no permission.
-        let needs_hello = session.protocol == Protocol::Resp3 || !label.name.is_empty();
-        ClientSettings {
-            protocol: needs_hello.then_some(session.protocol),
-            name: label.name.clone().into_bytes(),
-            db: session.db.into(),
-            library: label.library.clone().map(String::into_bytes),
-            no_evict: modes.no_evict,
-            no_touch: modes.no_touch,
-            readonly: modes.readonly,
-            follows_redirects: modes.redirect,
-            notifications: modes.notifications,
-            ..ClientSettings::default()
-        }
-    }
-
     /// Applies a request that a server has accepted. Any other command changes nothing.
     pub fn apply(&mut self, id: CommandId, args: &[&[u8]]) {
         use CommandId as Id;
@@ -130,7 +110,7 @@ impl ClientSettings {
         }
     }
 
-    /// Does what [`Session::reset`] does.
+    /// Does what [`Session::reset`](crate::Session::reset) does.
     fn reset(&mut self) {
         let ClientSettings { library, follows_redirects, scripts, .. } = std::mem::take(self);
         let login = Login::Reset;

@@ -113,8 +113,6 @@ pub enum Awaited {
     Settings,
     /// This server has verified that its users are those of the deployment.
     Verification,
-    /// Never: its socket returns to the proxy once its replies are written.
-    Proxy,
 }
 
 /// The progress that replicas and the AOF must reach to cover a session's last write.
@@ -358,10 +356,6 @@ pub struct Modes {
     pub needs_in_sync: bool,
     /// It is the connection of a cluster's proxy, which reads push messages in RESP2 too.
     pub is_relayed: bool,
-    /// It has sent CLIENT ID.
-    pub knows_id: bool,
-    /// Its user or its invalidations depend on this server, so no proxy can continue it elsewhere.
-    pub must_stay: bool,
     /// CLIENT MAINT_NOTIFICATIONS.
     pub notifications: Notifications,
     /// It is a Sentinel that expects this group ID.

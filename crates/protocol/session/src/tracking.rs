@@ -213,7 +213,6 @@ impl Tracking {
     pub fn bind_redirect_target(&mut self, session: &Session, sessions: &mut Sessions) {
         let target = session.push.tracked.as_ref().and_then(|own| sessions.conn(own.redirect));
         let Some(target) = target.and_then(|conn| sessions.get_mut(conn)) else { return };
-        target.modes.must_stay = true;
         if target.resumable.is_some() && target.protocol == Protocol::Resp3 {
             self.invalidations.push(Invalidation { key: None, readers: vec![session.id], by: 0 });
         }

@@ -210,12 +210,6 @@ impl Decoder {
         self.left == 0 && self.assembly.is_none()
     }
 
-    /// Returns whether the unconsumed bytes begin with a request, so that another decoder can take
-    /// over.
-    pub fn can_restart(&self) -> bool {
-        self.assembly.is_none()
-    }
-
     /// Records how many unconsumed bytes the caller is buffering.
     #[inline]
     pub fn set_unread(&mut self, bytes: usize) {

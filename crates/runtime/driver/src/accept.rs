@@ -4,10 +4,9 @@ use crate::conn::{Conn, Direction, Link};
 use crate::executor::{DeferredEvent, Executor, LISTENERS};
 use crate::handshakes::Side;
 use crate::net;
-use crate::notifications::Notification;
 use crate::stream::{AnyStream, Socket};
 use machine::{
-    Address, CloseReason, ConnId, Event, Instant, Level, ListenOn, Machine, NetError, Peer, Span,
+    CloseReason, ConnId, Event, Instant, Level, ListenOn, Machine, NetError, Peer, Span,
     TURN_CONNS, Token,
 };
 use mio::Interest;
@@ -172,13 +171,6 @@ impl<M: Machine> Executor<M> {
         }
     }
 
-    /// Passes a connection to the driver at `to`.
-    pub(crate) fn transfer(&mut self, id: ConnId, to: Address, listener: Token) {
-        if let Some(fd) = self.take_socket(id) {
-            self.services.mailboxes.notify(to, Notification::Transfer(listener, fd), true);
-        }
-    }
-
     /// Accepts a connection again, with TLS.
     pub(crate) fn start_tls(&mut self, id: ConnId) {
         if let Some(fd) = self.take_socket(id)
@@ -194,56 +186,12 @@ impl<M: Machine> Executor<M> {
             self.drop_conn(id);
             return None;
         }
-        if let AnyStream::Socket(Socket(fd)) = self.take_stream(id)? { Some(fd) } else { None }
-    }
-
-    /// Ends a connection of this thread without closing it.
-    fn take_stream(&mut self, id: ConnId) -> Option<AnyStream> {
         let link = self.conns.remove(id)?.link;
         self.out.set_close_probe(id, None);
         self.pending.later.push_back(DeferredEvent::Closed(id, CloseReason::Local));
         let Link::Local(mut stream) = link else { return None };
         stream.deregister(&self.sockets.registry);
-        Some(stream)
-    }
-
-    /// Passes a connection that is in use to the driver at `to`.
-    pub(crate) fn return_conn(&mut self, id: ConnId, to: Address, mut input: Vec<u8>) {
-        let Some(conn) = self.conns.get(id).filter(|conn| conn.closing.is_none()) else { return };
-        let has_socket = conn.has_accepted_socket() && !conn.is_threaded();
-        if !has_socket || conn.body.is_some() || conn.broken.is_some() {
-            return self.drop_conn(id);
-        }
-        input.extend_from_slice(conn.rest.unread());
-        if let Some(stream) = self.take_stream(id) {
-            self.out.forget(id);
-            self.services.mailboxes.notify(to, Notification::Returned(stream, input), true);
-        }
-    }
-
-    pub(crate) fn accept_returned(&mut self, stream: AnyStream, input: &[u8]) {
-        let (peer, certificate) = match &stream {
-            AnyStream::Socket(Socket(fd)) => (net::peer(fd).ok(), None),
-            AnyStream::Tls(tls) => (Some(tls.peer.clone()), tls.session.peer_certificate()),
-            AnyStream::Pipe(_) | AnyStream::Tunneled(_) => return,
-        };
-        let mut conn = Conn::new(stream, Direction::Incoming);
-        conn.rest.extend(input);
-        conn.offer = true;
-        let Some(peer) = peer else { return };
-        let Some(conn) = self.adopt(conn) else { return };
-        self.read_again(conn);
-        self.out.set_client_certificate(certificate);
-        self.call(Event::Accepted { conn, listener: Token::RETURNED, peer: &peer });
-        self.out.set_client_certificate(None);
-    }
-
-    pub(crate) fn accept_transferred(&mut self, token: Token, fd: OwnedFd) {
-        let has_token =
-            |slot: &Option<Listener>| slot.as_ref().is_some_and(|open| open.token == token);
-        if let Some(index) = self.sockets.listeners.iter().position(has_token) {
-            self.accepted(index, fd);
-        }
+        if let AnyStream::Socket(Socket(fd)) = stream { Some(fd) } else { None }
     }
 
     fn accepted(&mut self, index: usize, fd: OwnedFd) {

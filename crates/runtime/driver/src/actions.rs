@@ -56,8 +56,6 @@ impl<M: Machine> Executor<M> {
             Action::AcceptTunnel { conn, reply } => self.start_tunnel(conn, None, reply),
             Action::ConnectInTunnel { token, name } => self.connect_in_tunnel(token, name),
             Action::StartTls { conn } => self.start_tls(conn),
-            Action::Transfer { conn, to, listener } => self.transfer(conn, to, listener),
-            Action::Return { conn, to, prefix } => self.return_conn(conn, to, prefix),
             Action::HalfClose { conn } => self.half_close(conn),
             Action::Close { conn, flush } => self.close(conn, flush),
             Action::PauseReads { conn } => self.pause_reads(conn),

@@ -452,8 +452,6 @@ impl<M: Machine> Executor<M> {
                     answer(&status, &self.metrics);
                     self.after_call();
                 }
-                Notification::Transfer(listener, fd) => self.accept_transferred(listener, fd),
-                Notification::Returned(stream, input) => self.accept_returned(stream, &input),
                 Notification::Pipe(pipe, peer) => self.accept_pipe(pipe, &peer),
                 Notification::Handshake(outcome) => self.sockets.tls.finished.push_back(*outcome),
             }

@@ -3,7 +3,6 @@
 use crate::handshakes::Outcome;
 use crate::mailbox::StatusCallback;
 use crate::pipe::Pipe;
-use crate::stream::AnyStream;
 use machine::{
     Address, AnyMessage, ChildStatus, Detail, FileError, FileOutput, Peer, Ticket, Token,
 };
@@ -11,7 +10,6 @@ use mio::Waker;
 use std::collections::VecDeque;
 use std::io;
 use std::net::IpAddr;
-use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -25,10 +23,6 @@ pub(crate) enum Notification {
     Message(Address, AnyMessage),
     Status(Detail, StatusCallback),
     Handshake(Box<Outcome>),
-    /// A connection that another driver has accepted for this listener.
-    Transfer(Token, OwnedFd),
-    /// A connection that another driver has used, with its unconsumed input.
-    Returned(AnyStream, Vec<u8>),
     /// A connection from another driver.
     Pipe(Pipe, Peer),
 }

@@ -92,13 +92,6 @@ impl Listeners {
         self.by_token.get(&token.0).is_some_and(|listener| listener.service == Service::Tls)
     }
 
-    /// A listener for clients with or without TLS.
-    pub(crate) fn for_clients(&self, uses_tls: bool) -> Option<Token> {
-        let service = if uses_tls { Service::Tls } else { Service::Plain };
-        let mut open = self.by_token.iter().filter(|(_, listener)| listener.is_listening);
-        open.find(|(_, listener)| listener.service == service).map(|(token, _)| Token(*token))
-    }
-
     /// Whether a CONFIG SET waits for sockets.
     pub(crate) fn is_rebinding(&self) -> bool {
         self.rebind.is_some()

@@ -82,15 +82,14 @@ impl LongReads {
         Some((read?, *result.downcast().ok()?))
     }
 
-    /// Gives up a client's read, and returns its request.
-    pub(crate) fn take(&mut self, conn: ConnId) -> Option<DelayedRequest> {
-        if let Some(index) = self.queued_listings.iter().position(|own| own.conn == conn) {
-            return self.queued_listings.remove(index);
-        }
+    /// Gives up a client's read.
+    pub(crate) fn forget(&mut self, conn: ConnId) {
+        self.queued_listings.retain(|request| request.conn != conn);
         let running = self.running.iter_mut().map(|running| &mut running.read);
-        let running = running.chain([&mut self.listing]);
-        let mut reads = running.chain(self.queued.iter_mut().map(|(read, _)| read));
-        Some(reads.find_map(|read| read.take_if(|read| read.request.conn == conn))?.request)
+        let queued = self.queued.iter_mut().map(|(read, _)| read);
+        for read in running.chain([&mut self.listing]).chain(queued) {
+            read.take_if(|read| read.request.conn == conn);
+        }
     }
 
     /// The memory that the running read is expected to need. No key is evicted for it.

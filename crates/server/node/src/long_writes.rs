@@ -218,12 +218,12 @@ impl LongWrites {
         if self.current.is_none() { std::mem::take(&mut self.waiting) } else { VecDeque::new() }
     }
 
-    /// Gives up a client's request, and returns it.
-    pub(crate) fn take(&mut self, conn: ConnId) -> Option<DelayedRequest> {
-        if let Some(index) = self.waiting.iter().position(|request| request.conn == conn) {
-            return self.waiting.remove(index);
+    /// Gives up a client's request.
+    pub(crate) fn forget(&mut self, conn: ConnId) {
+        self.waiting.retain(|request| request.conn != conn);
+        if let Some(write) = &mut self.current {
+            write.request.take_if(|request| request.conn == conn);
         }
-        self.current.as_mut()?.request.take_if(|request| request.conn == conn)
     }
 
     /// When a primary stops waiting for the replicas' results.

@@ -27,7 +27,6 @@ mod replica_set;
 mod reply_logs;
 mod report;
 mod resumable;
-mod returned_clients;
 mod sentinel_command;
 mod settings;
 mod shard;

@@ -490,7 +490,6 @@ impl Node {
 
     fn drained(&mut self, conn: ConnId, now: Now, out: &mut Out) {
         self.replica_links.drained(conn, out);
-        self.member.drained(conn, out);
         self.migrations.drained(conn, &self.data.keyspace, now, out);
     }
 

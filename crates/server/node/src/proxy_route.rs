@@ -1,10 +1,9 @@
 //! Where the `proxy-port` of a replica set's server leads, and the manual failover for which all
 //! proxy ports hold their requests.
 
-use connector::{DRAIN_TIME, HoldRoute, ReplicaSetRoute, ReturnedClient, Route, Target};
+use connector::{DRAIN_TIME, HoldRoute, ReplicaSetRoute, Route, Target};
 use lossless::Address;
-use machine::{Action, ConnId, Instant, Out, Span, Token};
-use std::collections::BTreeMap;
+use machine::{Instant, Out, Span};
 
 /// How long a primary that is about to be replaced waits for the other members to learn of that.
 const NOTICE_TIMEOUT: Span = Span::millis(20);
@@ -31,18 +30,12 @@ pub(crate) struct ProxyRoute {
     pop_hold: Option<Instant>,
     /// When the holds that restricted users have requested stop counting against their limit.
     limited_holds_expiry: Instant,
-    /// The request with which each client that the proxy has passed on has authenticated.
-    logins: BTreeMap<ConnId, Vec<u8>>,
-    /// The state of the clients that return to the proxy once their replies are written.
-    returning: BTreeMap<ConnId, Vec<u8>>,
 }
 
 /// Where clients are to go.
 pub(crate) struct Destination {
     /// The primary, if it is known to be there.
     pub(crate) primary: Option<Address>,
-    /// This server's listener, if it is that primary.
-    pub(crate) listener: Option<Token>,
     /// See [`Route::private_only`].
     pub(crate) private_only: bool,
 }
@@ -65,8 +58,6 @@ impl ProxyRoute {
             handover: None,
             pop_hold: None,
             limited_holds_expiry: Instant(0),
-            logins: BTreeMap::new(),
-            returning: BTreeMap::new(),
         }
     }
 
@@ -90,19 +81,12 @@ impl ProxyRoute {
         }
     }
 
-    /// A route, and the same for `proxy-read-port`. The clients of that port stay with the proxy,
-    /// which has to see their reads.
+    /// A route, and the same for `proxy-read-port`.
     fn with_read_route(&self, route: Route) -> impl Iterator<Item = Route> + use<> {
         let port = self.replica_set.as_ref().map_or(0, |replica_set| replica_set.read_port);
         let (name, target) = (format!("{} (reads)", route.name), route.target.clone());
         let private_only = route.private_only;
-        [route].into_iter().chain((port != 0).then_some(Route {
-            name,
-            port,
-            target,
-            listener: None,
-            private_only,
-        }))
+        [route].into_iter().chain((port != 0).then_some(Route { name, port, target, private_only }))
     }
 
     /// Routes the proxy port `port` of the deployment `name`. Returns the previous primary if the
@@ -114,12 +98,12 @@ impl ProxyRoute {
         port: u16,
         out: &mut Out,
     ) -> Option<Address> {
-        let Destination { primary, listener, private_only } = destination;
+        let Destination { primary, private_only } = destination;
         let nowhere = Target { host: String::new(), port: 0 };
         let target = primary.as_ref().map_or(nowhere, Address::target);
         // The proxy knows a route by its name, so a renamed deployment keeps that of its open port.
         let name = self.route.as_ref().map_or(name, |open| &open.name).into();
-        let route = Route { name, port, target, listener, private_only };
+        let route = Route { name, port, target, private_only };
         if let Some(forwarder) = self.forwarder
             && self.route.as_ref() != Some(&route)
         {
@@ -135,11 +119,6 @@ impl ProxyRoute {
     /// Whether the server that [`ProxyRoute::primary`] names is known to be there.
     pub(crate) fn has_target(&self) -> bool {
         self.route.as_ref().is_some_and(|route| route.target.port != 0)
-    }
-
-    /// Whether the proxy passes its clients to this server.
-    pub(crate) fn is_local(&self) -> bool {
-        self.route.as_ref().is_some_and(|route| route.listener.is_some())
     }
 
     /// Closes `proxy-port`.
@@ -158,36 +137,6 @@ impl ProxyRoute {
                 out.send_message(forwarder, Box::new(HoldRoute(route.name)));
             }
         }
-    }
-}
-
-/// The clients that the proxy has passed to this server.
-impl ProxyRoute {
-    pub(crate) fn keep_login(&mut self, conn: ConnId, request: Vec<u8>) {
-        self.logins.insert(conn, request);
-    }
-
-    pub(crate) fn take_login(&mut self, conn: ConnId) -> Option<Vec<u8>> {
-        self.logins.remove(&conn)
-    }
-
-    pub(crate) fn begin_return(&mut self, conn: ConnId, client: &ReturnedClient, out: &mut Out) {
-        self.returning.insert(conn, client.encode());
-        out.act(Action::PauseReads { conn });
-        out.notify_when_drained(conn);
-    }
-
-    pub(crate) fn drained(&mut self, conn: ConnId, out: &mut Out) {
-        if out.queued(conn) > 0 && self.returning.contains_key(&conn) {
-            out.notify_when_drained(conn);
-        } else if let Some((prefix, to)) = self.returning.remove(&conn).zip(self.forwarder) {
-            out.act(Action::Return { conn, to, prefix });
-        }
-    }
-
-    pub(crate) fn forget(&mut self, conn: ConnId) {
-        self.logins.remove(&conn);
-        self.returning.remove(&conn);
     }
 }
 

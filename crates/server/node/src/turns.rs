@@ -95,13 +95,6 @@ impl Turns {
         now.since(progress.at) < READ_TIMEOUT
     }
 
-    /// Resumes all clients at once.
-    pub(crate) fn resume_all(&mut self, sessions: &mut Sessions, out: &mut Out) {
-        for conn in self.waiting.drain(..) {
-            sessions.end_wait(conn, Awaited::Turn, out);
-        }
-    }
-
     /// Removes a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.waiting.retain(|waiting| *waiting != conn);

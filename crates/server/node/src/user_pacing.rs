@@ -93,11 +93,10 @@ impl UserPacing {
         }
     }
 
-    /// Gives up a client's waiting request, and returns it.
-    pub(crate) fn take(&mut self, conn: ConnId) -> Option<DelayedRequest> {
-        self.users.values_mut().find_map(|pace| {
-            let index = pace.waiting.iter().position(|request| request.conn == conn)?;
-            pace.waiting.remove(index)
-        })
+    /// Gives up a client's waiting request.
+    pub(crate) fn forget(&mut self, conn: ConnId) {
+        for pace in self.users.values_mut() {
+            pace.waiting.retain(|request| request.conn != conn);
+        }
     }
 }

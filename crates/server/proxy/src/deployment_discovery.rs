@@ -228,13 +228,7 @@ impl Following {
         let name = self.route.clone();
         out.send_message(
             self.forwarder,
-            Box::new(Route {
-                name,
-                port: config.port,
-                target,
-                listener: None,
-                private_only: false,
-            }),
+            Box::new(Route { name, port: config.port, target, private_only: false }),
         );
     }
 

@@ -147,13 +147,7 @@ impl PrimaryDiscovery {
         self.current = Some(target.clone());
         out.send_message(
             self.config.forwarder,
-            Box::new(Route {
-                name,
-                port: self.config.port,
-                target,
-                listener: None,
-                private_only: false,
-            }),
+            Box::new(Route { name, port: self.config.port, target, private_only: false }),
         );
     }
 }

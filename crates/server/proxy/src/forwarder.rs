@@ -3,8 +3,6 @@
 //! When the primary changes, its clients are disconnected. If the change was announced, their
 //! requests wait instead, and those that can be moved continue on the new primary.
 //! The clients of a replica set are [resumed](Resumption) after any loss of their server.
-//! A primary in the same process gets the sockets of new clients, so that nothing is copied. It
-//! returns them in a manual failover.
 
 mod accept;
 mod acknowledgements;
@@ -28,8 +26,8 @@ use connector::{
 };
 use core::net::IpAddr;
 use machine::{
-    Action, Address, ConnId, Detail, Event, Instant, Level, Machine, NetError, Now, Out, Peer,
-    Span, Status, Token,
+    Action, ConnId, Detail, Event, Instant, Level, Machine, NetError, Now, Out, Peer, Span, Status,
+    Token,
 };
 use session::ClientSettings;
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,16 +69,8 @@ struct WaitingClient {
     path: Path,
     /// The server's name has turned out to be a loopback address.
     over_loopback: bool,
-    origin: Origin,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Origin {
-    /// Nothing has been read from it.
-    New,
-    /// The primary has returned it, and its state has yet to be read.
-    Returned,
-    Known,
+    /// Nothing has been read from it, not even a TLS handshake.
+    is_new: bool,
 }
 
 /// State machine that forwards each client connection to the target of its port's route.
@@ -89,8 +79,6 @@ pub struct Forwarder {
     source: Option<IpAddr>,
     max_clients: usize,
     moves_clients: bool,
-    /// The sender of the routes.
-    owner: Address,
     /// See [`CredentialsRejected`].
     is_owner_rejected: bool,
     /// Present if the routes lead to a replica set.
@@ -151,7 +139,7 @@ impl WaitingClient {
             reach: None,
             path: Path::Direct,
             over_loopback: false,
-            origin: Origin::Known,
+            is_new: false,
         }
     }
 }
@@ -181,7 +169,6 @@ impl Forwarder {
             source: setup.source,
             max_clients: setup.clients,
             moves_clients: setup.moves_clients,
-            owner: Address(0),
             is_owner_rejected: false,
             replica_set: None,
             readers: Readers::default(),
@@ -268,8 +255,7 @@ impl Forwarder {
     /// Starts connecting to the client's server, replacing any attempt in progress.
     fn connect(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
         let decrypts = self.decrypts();
-        let waiting = self.waiting.get_mut(&conn).filter(|own| own.origin != Origin::Returned);
-        let Some(waiting) = waiting else { return };
+        let Some(waiting) = self.waiting.get_mut(&conn) else { return };
         if let Some(old) = waiting.reach.take() {
             self.attempts.remove(&old.token());
             self.tunnels.on_timeout(waiting.path, now);
@@ -278,7 +264,7 @@ impl Forwarder {
         let is_interrupted = waiting.client.is_interrupted();
         let late = waiting.since + if is_interrupted { RESUME_TIMEOUT } else { CONNECT_TIMEOUT };
         let route = self.ports.route(&waiting.client.route).filter(|_| now < late);
-        let Some(Route { target, listener, .. }) = route else {
+        let Some(Route { target, .. }) = route else {
             let text =
                 format!("-MASTERDOWN The primary of '{}' is not there\r\n", waiting.client.route);
             self.outcomes.unknown += u64::from(waiting.client.state.awaits_replies());
@@ -293,11 +279,7 @@ impl Forwarder {
         if target.port == 0 {
             return self.reschedule(conn, late);
         }
-        if let Some(listener) = listener.filter(|_| waiting.origin == Origin::New) {
-            self.forget(conn);
-            return out.act(Action::Transfer { conn, to: self.owner, listener });
-        }
-        if waiting.origin == Origin::New && decrypts {
+        if waiting.is_new && decrypts {
             self.forget(conn);
             return out.act(Action::StartTls { conn });
         }
@@ -522,7 +504,6 @@ impl Machine for Forwarder {
                 } else if let Some(request) = message.downcast_ref::<MoveClients>() {
                     self.maintenance = Some(Maintenance::begin(request.clone(), Some(from), now));
                 } else if let Ok(route) = message.downcast::<Route>() {
-                    self.owner = from;
                     self.change(*route, mono, out);
                 }
             }

@@ -16,6 +16,7 @@ mod links;
 mod login;
 mod merge;
 mod migrations;
+mod notifications;
 mod probes;
 mod request;
 mod retries;

@@ -15,7 +15,6 @@ use crate::greeting::ConnectionName;
 use crate::stream_tail::TailRead;
 use crate::subscriber::MAX_HELD;
 use crate::suspicion::{FATAL_REQUEST, Suspicion, has_costly_command};
-use connector::ReturnedClient;
 use kept::KeptRequests;
 use kinds::may_block;
 use machine::{Instant, Span};
@@ -528,36 +527,6 @@ impl Resumption {
 
 /// The loss of a connection.
 impl Resumption {
-    /// Takes over a client that the primary in this process has served until its demotion.
-    pub(crate) fn of_returned(
-        budget: Budget,
-        client: &ReturnedClient,
-        state: &mut ClientState,
-        now: Instant,
-    ) -> Result<Self, Disconnect> {
-        let mut own = Resumption::new(budget);
-        let unanswered = Some(&client.unanswered).filter(|request| !request.is_empty());
-        for (index, request) in client.answered.iter().chain(unanswered).enumerate() {
-            state.on_requests(request)?;
-            own.kept.push(state.sent(), request, Some(Kind::of(state.last_command())));
-            if index < client.answered.len() {
-                state.on_whole_reply(b"+OK\r\n")?;
-                own.kept.forget_through(state.settled());
-            }
-        }
-        // The server has not watched what the client does.
-        let last_blocking = state.sent();
-        own.history = History { has_written: true, has_cursor: true, last_blocking, ..own.history };
-        own.connection = Some(ConnectionName { name: b"-".into(), shares_cursors: true });
-        own.waiting_since = now - client.waited;
-        let is_covered = own.kept.iter().flat_map(kinds_of).all(Kind::is_covered_by_log);
-        if is_covered && own.interrupt(state, false, now).is_some() {
-            Ok(own)
-        } else {
-            Err(Disconnect)
-        }
-    }
-
     /// The name that a server has given the latest connection.
     pub(crate) fn connection_name(&self) -> &[u8] {
         self.connection.as_ref().map_or(b"-", |connection| &connection.name)

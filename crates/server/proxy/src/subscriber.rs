@@ -16,18 +16,17 @@ pub(crate) const MAX_HELD: usize = 1 << 20;
 const MAX_SUBSCRIPTIONS_LEN: usize = 256 << 10;
 const NAME_OVERHEAD: usize = 48;
 const MAX_HEADER_LEN: usize = 64;
-/// How the channels begin on which a server publishes its own messages: notifications about keys
-/// and fields, invalidations, and a new primary. No other server has those messages.
-const LOCAL_PREFIXES: [&[u8]; 8] = [
+/// How the channels of the notifications about keys and fields begin.
+pub(crate) const NOTIFICATION_PREFIXES: [&[u8]; 6] = [
     b"__keyspace@",
     b"__keyevent@",
     b"__subkeyspace@",
     b"__subkeyevent@",
     b"__subkeyspaceitem@",
     b"__subkeyspaceevent@",
-    b"__redis__:invalidate",
-    b"+switch-master",
 ];
+/// The other channels on which a server publishes its own messages, which no other server has.
+const LOCAL_CHANNELS: [&[u8]; 2] = [b"__redis__:invalidate", b"+switch-master"];
 
 /// The client has to be disconnected.
 #[derive(Debug)]
@@ -161,10 +160,11 @@ impl Subscriber {
     /// Whether a server with the message history could give it exactly what it has missed.
     pub(crate) fn can_resume(&self) -> bool {
         let [channels, patterns, _] = &self.names;
-        let is_local = |name: &Vec<u8>| LOCAL_PREFIXES.iter().any(|own| name.starts_with(own));
+        let prefixes = || NOTIFICATION_PREFIXES.iter().chain(&LOCAL_CHANNELS);
+        let is_local = |name: &Vec<u8>| prefixes().any(|own| name.starts_with(own));
         let may_be_local = |pattern: &Vec<u8>| {
             let literal = session::literal_prefix(pattern);
-            is_local(pattern) || LOCAL_PREFIXES.iter().any(|own| own.starts_with(literal))
+            is_local(pattern) || prefixes().any(|own| own.starts_with(literal))
         };
         self.left == 0
             && !self.has_overflowed

@@ -52,13 +52,7 @@ impl Bench {
 
     fn route(&mut self, port: u16, to: u16) {
         let target = Target { host: "10.0.0.1".into(), port: to };
-        let message = Box::new(Route {
-            name: "db".into(),
-            port,
-            target,
-            listener: None,
-            private_only: false,
-        });
+        let message = Box::new(Route { name: "db".into(), port, target, private_only: false });
         self.call(Event::Message { from: Address(0), message });
     }
 
@@ -114,30 +108,6 @@ impl Bench {
     fn closes(&self, conn: ConnId) -> bool {
         self.actions.iter().any(|a| matches!(a, Action::Close { conn: of, .. } if *of == conn))
     }
-}
-
-#[test]
-fn a_server_in_the_same_process_gets_the_sockets_of_new_clients_only() {
-    let mut bench = Bench::new();
-    bench.accept(CLIENT);
-    bench.connect(SERVER);
-    bench.call(Event::Message { from: Address(7), message: Box::new(HoldRoute("db".into())) });
-    bench.accept(ConnId(3));
-    let target = Target { host: "10.0.0.1".into(), port: 2 };
-    let route = Route {
-        name: "db".into(),
-        port: 6380,
-        target,
-        listener: Some(Token(9)),
-        private_only: false,
-    };
-    bench.call(Event::Message { from: Address(7), message: Box::new(route) });
-    let transfers = bench.actions.iter().filter_map(|action| match action {
-        Action::Transfer { conn, to, listener } => Some((*conn, *to, *listener)),
-        _ => None,
-    });
-    assert_eq!(transfers.collect::<Vec<_>>(), [(ConnId(3), Address(7), Token(9))]);
-    assert_eq!(bench.attempt().1, 2, "the older client is moved, with its state");
 }
 
 #[test]
@@ -253,13 +223,7 @@ fn a_port_that_forwards_to_itself_is_closed() {
 fn a_remote_client_never_reaches_its_server_from_a_loopback_address() {
     let mut bench = Bench::new();
     let target = Target { host: "127.0.0.1".into(), port: 1 };
-    let message = Box::new(Route {
-        name: "db".into(),
-        port: 6380,
-        target,
-        listener: None,
-        private_only: false,
-    });
+    let message = Box::new(Route { name: "db".into(), port: 6380, target, private_only: false });
     bench.call(Event::Message { from: Address(0), message });
     let (listener, local) = (bench.listener(), SocketAddr::from(([10, 0, 0, 1], 6380)));
     let peer = Peer::Tcp { local, remote: SocketAddr::from(([10, 0, 0, 7], 9)) };
@@ -825,7 +789,7 @@ fn a_new_primary_is_asked_for_a_tunnel_once() {
 fn a_route_for_private_addresses_rejects_a_public_one() {
     let mut bench = Bench::new();
     let (name, target) = ("db".into(), Target { host: "10.0.0.1".into(), port: 1 });
-    let route = Route { name, port: 6380, target, listener: None, private_only: true };
+    let route = Route { name, port: 6380, target, private_only: true };
     bench.call(Event::Message { from: Address(0), message: Box::new(route) });
     for (conn, ip, is_denied) in [(1, [192, 0, 2, 1], true), (2, [10, 0, 0, 9], false)] {
         let peer = Peer::Tcp { local: ([10, 0, 0, 2], 6380).into(), remote: (ip, 50_000).into() };

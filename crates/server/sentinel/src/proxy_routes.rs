@@ -24,7 +24,7 @@ fn route(group: &Group, admission: &Admission) -> Route {
     // A password of the servers protects the port, whether or not the Sentinel has one.
     let private_only = admission.private_only && group.settings.login.password.is_empty();
     let (name, port) = (group.name.clone(), group.settings.proxy_port);
-    Route { name, port, target, listener: None, private_only }
+    Route { name, port, target, private_only }
 }
 
 impl Sentinel {

@@ -269,3 +269,35 @@ fn a_subscriber_of_a_cluster_is_disconnected_when_its_node_goes_silent() {
     assert_eq!(subscriber.rest(), "");
     cluster.signal(&[node], Signal::CONT);
 }
+
+#[test]
+fn a_cluster_proxy_has_the_notifications_of_all_primaries_until_they_change() {
+    let cluster = Deployment::start(4, TWO_SHARDS);
+    let mut writer = connect(cluster.proxy(0));
+    writer.ok("CONFIG SET notify-keyspace-events KE$");
+    let mut subscribers = [2, 3].map(|protocol| {
+        let mut subscriber = connect(cluster.proxy(0));
+        subscriber.line(&format!("HELLO {protocol}"));
+        subscriber.send(&requests(["SUBSCRIBE news __keyevent@0__:set", "PSUBSCRIBE __keys*"]));
+        assert!(subscriber.replies(3)[2].ends_with("[psubscribe __keys* :3]"));
+        subscriber
+    });
+    // These keys are on different shards.
+    for key in ["a", "b"] {
+        writer.ok(&format!("SET {key} 1"));
+        for subscriber in &mut subscribers {
+            let [first, second] = <[String; 2]>::try_from(subscriber.replies(2)).unwrap();
+            assert!(first.ends_with(&format!("__keyspace@0__:{key} set]")), "{first}");
+            assert!(second.ends_with(&format!("[message __keyevent@0__:set {key}]")), "{second}");
+        }
+    }
+    let [leaving, staying] = &mut subscribers;
+    assert_eq!(leaving.line("PUNSUBSCRIBE"), "[punsubscribe __keys* :2]");
+    let confirmation = leaving.line("UNSUBSCRIBE __keyevent@0__:set");
+    assert_eq!(confirmation, "[unsubscribe __keyevent@0__:set :1]");
+    writer.lines(&["MSET a 2 b 2", "PUBLISH news 1", "PUBLISH news 2"]);
+    assert_eq!(leaving.replies(2), ["[message news 1]", "[message news 2]"]);
+    let replica = cluster.with_role("replica")[0];
+    expect(cluster.servers[replica].port, "CLUSTER FAILOVER", "OK");
+    assert_eq!(staying.rest().matches("news").count(), 2);
+}

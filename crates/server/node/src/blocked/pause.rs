@@ -3,7 +3,6 @@
 
 use crate::delayed_request::DelayedRequest;
 use machine::{ConnId, Instant, Span};
-use std::collections::BTreeSet;
 
 /// The pause state and the requests that it delays.
 #[derive(Default)]
@@ -190,11 +189,6 @@ impl Pause {
     /// Takes all delayed requests, even during a pause, to answer them otherwise.
     pub(crate) fn take_all(&mut self) -> Vec<DelayedRequest> {
         std::mem::take(&mut self.postponed)
-    }
-
-    /// The same for the requests of these clients.
-    pub(crate) fn take_of(&mut self, clients: &BTreeSet<ConnId>) -> Vec<DelayedRequest> {
-        self.postponed.extract_if(.., |held| clients.contains(&held.conn)).collect()
     }
 
     /// How many clients wait for the end.

@@ -9,6 +9,10 @@ use wire::command::CommandId;
 use wire::reply::Reply;
 use wire::sentinel::HELLO_CHANNEL;
 
+/// The subscribers of a replica set are on its primary, and this may be the former primary.
+const NOT_PUBLISHED: &str = "READONLY You can't publish on a replica, because the subscribers of \
+    the primary would miss the message. Connect to a proxy port or to the primary";
+
 /// Returns the kind of subscription, and whether the command subscribes.
 fn subscription(id: CommandId) -> Option<(Topic, bool)> {
     Some(match id {
@@ -33,8 +37,12 @@ impl Node {
     ) {
         let topic = if id == CommandId::Spublish { Topic::Shard } else { Topic::Channel };
         let (channel, message) = (args[1], args[2]);
-        if channel == HELLO_CHANNEL.as_bytes() && session.label.name.starts_with("sentinel-") {
-            self.note_hello(message, cx.now);
+        if channel == HELLO_CHANNEL.as_bytes() {
+            if session.label.name.starts_with("sentinel-") {
+                self.note_hello(message, cx.now);
+            }
+        } else if self.role.is_replica() && self.is_member() && self.clustering.is_none() {
+            return Reply::new(cx.buffer, session.protocol).error(NOT_PUBLISHED);
         }
         let reached = if self.scripting.guard().is_running() {
             self.scripting.guard_mut().defer(Some(topic), channel, message);

@@ -62,10 +62,10 @@ impl Node {
         }
         limits.forget(conn);
         listings.forget(conn);
-        long_reads.take(conn);
-        long_writes.take(conn);
+        long_reads.forget(conn);
+        long_writes.forget(conn);
         turns.forget(conn);
-        user_pacing.take(conn);
+        user_pacing.forget(conn);
         monitors.forget(conn);
         replays.forget(conn);
         files.forget(conn);

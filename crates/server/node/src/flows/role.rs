@@ -59,7 +59,6 @@ impl Node {
 
     fn link_to_primary(&mut self, target: Target, was_primary: bool, now: Now, out: &mut Out) {
         if was_primary && self.is_member() && self.clustering.is_none() {
-            self.return_proxy_clients(now, out);
             self.disconnect_clients(out);
         }
         self.prepare_link(target, now, out);

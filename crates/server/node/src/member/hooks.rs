@@ -16,16 +16,15 @@ impl OptionalMember {
         let Some(member) = self.member.as_deref_mut() else { return };
         #[rustfmt::skip]
         let Member {
-            lossless, held, witness, changes, verification, proxy_route, libraries,
+            lossless, held, witness, changes, verification, libraries,
             // Handled by `on_resumable_closed`.
             reply_table: _, retirements: _,
             // These store no client's connection.
-            profile: _, manager: _, reliance: _, trust_code: _, user_handover: _,
+            profile: _, manager: _, reliance: _, trust_code: _, user_handover: _, proxy_route: _,
         } = member;
         changes.forget(conn);
         libraries.forget(conn);
         verification.forget(conn);
-        proxy_route.forget(conn);
         lossless.forget_client(conn);
         held.forget(conn);
         witness.closed(conn, why);
@@ -55,13 +54,6 @@ impl OptionalMember {
             changes.deadline(),
             verification.deadline(),
         ])
-    }
-
-    /// A connection has written its output.
-    pub(crate) fn drained(&mut self, conn: ConnId, out: &mut Out) {
-        if let Some(member) = &mut self.member {
-            member.proxy_route.drained(conn, out);
-        }
     }
 
     /// Whether an event belongs to a connection to a witness, or to one of the manager's.

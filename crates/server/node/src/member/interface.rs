@@ -280,11 +280,6 @@ impl OptionalMember {
         }
     }
 
-    /// Whether the proxy passes its clients to this server.
-    pub(crate) fn serves_proxy_port(&self) -> bool {
-        self.is(|member| member.proxy_route.is_local())
-    }
-
     /// Whether this primary is preparing a manual failover.
     #[inline]
     pub(crate) fn is_handing_over(&self) -> bool {

@@ -123,7 +123,6 @@ impl Node {
             for (conn, reply) in self.member.get_mut().libraries.abandon() {
                 self.sessions.reply_deferred(conn, Awaited::Settings, &reply, out);
             }
-            self.disconnect_proxy_clients(out);
             return self.member.get_mut().proxy_route.close(out);
         }
         self.member.get_mut().lossless.change_mode(ModeChange::Declare { is_running });

@@ -100,7 +100,7 @@ impl Node {
         if options.iter().filter(|is_given| **is_given).count() != words.len() {
             return Err(SYNTAX);
         }
-        (session.modes.is_proxied, session.modes.must_stay) = (!is_off, true);
+        session.modes.is_proxied = !is_off;
         session.modes.is_relayed = !is_off && self.clustering.is_some();
         session.modes.needs_in_sync = reads;
         session.modes.readonly |= reads;
@@ -188,7 +188,6 @@ impl Node {
         let mut names = words.iter().map(|word| String::from_utf8_lossy(word).into_owned());
         let common_name = names.next().filter(|name| !name.is_empty());
         let (admission, uris) = (&self.config.admission, names.collect());
-        session.modes.must_stay = true;
         session.log_out(admission.acl.default_user());
         if !admission.log_in_by_certificate(ClientCertificate { common_name, uris }, session) {
             self.sessions.unmatched_certificates += 1;

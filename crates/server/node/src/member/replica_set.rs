@@ -8,7 +8,7 @@ use cluster::NodeId;
 use connector::{ReplicaSetRoute, RouteTls};
 use deployment::Report;
 use lossless::Address;
-use machine::{ConnId, Instant, Level, Now, Out, Peer};
+use machine::{Instant, Level, Now, Out};
 use replication::Target;
 use session::tls::CertificateUser;
 use session::{Awaited, Session, Topic};
@@ -126,14 +126,7 @@ impl Node {
     fn route_clients(&mut self, now: Now, out: &mut Out) {
         let primary = self.primary_for_clients(now.mono);
         let port = self.config.cluster.ports.proxy;
-        let is_own = port != 0
-            && !self.role.is_replica()
-            && self.identity().is_some_and(|own| Some(&own.address) == primary.as_ref());
         let uses_tls = self.config.replication_port() != self.config.port;
-        let listener = self.listeners.for_clients(uses_tls).filter(|_| is_own);
-        if listener.is_none() {
-            self.disconnect_proxy_clients(out);
-        }
         if port != 0 {
             let read_port = self.config.cluster.ports.proxy_read;
             let (replica, tls) = (self.nearest_replica(now.mono), self.route_tls(uses_tls));
@@ -144,7 +137,7 @@ impl Node {
         }
         let name = &self.config.deployment.name;
         let private_only = self.config.admission.is_private_only();
-        let destination = Destination { primary, listener, private_only };
+        let destination = Destination { primary, private_only };
         let old = self.member.get_mut().proxy_route.set(destination, name, port, out);
         if let Some((old, new)) = old.zip(self.member.get().proxy_route.primary()) {
             let text =
@@ -206,19 +199,6 @@ impl Node {
         }
     }
 
-    /// Whether a client has connected to `proxy-port`, and been passed to this server.
-    pub(crate) fn is_proxy_client(&self, peer: &Peer) -> bool {
-        matches!(peer, Peer::Tcp { local, .. } if local.port() == self.config.cluster.ports.proxy)
-    }
-
-    /// Disconnects those clients before the route leads elsewhere, as the proxy does with its own.
-    pub(super) fn disconnect_proxy_clients(&mut self, out: &mut Out) {
-        if self.member.get().proxy_route.is_local() {
-            let clients = self.sessions.iter().filter(|client| self.is_proxy_client(&client.peer));
-            self.disconnect_all(clients.map(|client| client.conn).collect(), out);
-        }
-    }
-
     /// The primary's address, unless another server may have taken that address.
     fn verified_primary(&self, now: Instant) -> Option<Address> {
         let deployment = self.member.membership().map(|membership| membership.deployment);
@@ -264,19 +244,11 @@ impl Node {
         };
         let clients =
             self.sessions.iter().filter(|session| session.resumable.is_some() || !stays(session));
-        self.disconnect_all(clients.map(|session| session.conn).collect(), out);
-    }
-
-    fn disconnect_all(&mut self, clients: Vec<ConnId>, out: &mut Out) {
-        for conn in clients {
-            match self.sessions.get_mut(conn) {
-                Some(session) if session.waiting.is_for(Awaited::Proxy) => continue,
-                Some(session) => {
-                    retire(session);
-                    // PUBLISH must not count a subscriber that has moved to the new primary.
-                    self.subscriptions.leave(session);
-                }
-                None => {}
+        for conn in Vec::from_iter(clients.map(|session| session.conn)) {
+            if let Some(session) = self.sessions.get_mut(conn) {
+                retire(session);
+                // PUBLISH must not count a subscriber that has moved to the new primary.
+                self.subscriptions.leave(session);
             }
             // Job workers reconnect after a disconnect, but exit after an error.
             self.blocking.forget(conn);

@@ -22,13 +22,8 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        // The route has changed while the proxy was passing it on.
-        let is_proxied = self.config.is_replica_set() && self.is_proxy_client(peer);
-        if is_proxied && !self.member.serves_proxy_port() {
-            return out.close(conn);
-        }
         let is_full = self.admitted_sessions() >= self.config.admission.capacity();
-        let may_be_server = !is_proxied && listener != Token::IN_PROCESS;
+        let may_be_server = listener != Token::IN_PROCESS;
         let has_room = !is_full || may_be_server && self.find_reserved_room(out);
         if self.config.admission.accept(&mut self.sessions, has_room, conn, peer, now.mono, out) {
             self.statistics.connections += 1;
@@ -36,7 +31,6 @@ impl Node {
             self.statistics.rejected_connections += 1;
         }
         if let Some(mut session) = self.sessions.take(conn) {
-            session.modes.is_proxied = is_proxied;
             if is_full {
                 session.set_closed(gate::PROVISIONAL, true);
                 self.provisional.push_back(session.id);

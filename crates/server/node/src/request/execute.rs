@@ -694,7 +694,6 @@ impl Node {
             && (may_log_in || matches!(id, CommandId::Auth | CommandId::Reset))
         {
             self.note_login(session, cx.now);
-            self.keep_login(id, args, session);
         }
         // These frequent commands change neither the user nor the name.
         if !matches!(id, CommandId::Multi | CommandId::Exec | CommandId::Ping)

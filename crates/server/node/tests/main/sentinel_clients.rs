@@ -1,6 +1,6 @@
 //! The servers of a replica set answer like Sentinels.
 
-use crate::deployment::{Deployment, ip};
+use crate::deployment::{Deployment, ip, replies};
 use machine::Span;
 
 #[test]
@@ -18,4 +18,15 @@ fn a_primary_that_is_cut_off_sends_clients_to_the_other_servers() {
         (names_first(&mut d, 0), d.ask(0, "SENTINEL MASTERS").contains("s_down"))
     });
     assert_eq!(answers, [(false, true); 3]);
+}
+
+#[test]
+fn a_former_primary_refuses_a_message_that_no_subscriber_would_get() {
+    let mut d = Deployment::replica_set();
+    assert_eq!(d.ask(0, "PUBLISH news 1"), ":0");
+    d.sent(0, "FAILOVER");
+    d.world.run_for(Span::secs(2));
+    for command in ["PUBLISH news 2", "SPUBLISH news 2"] {
+        assert!(replies(&d.sent(0, command))[0].starts_with("-READONLY"));
+    }
 }

@@ -1,11 +1,10 @@
-//! Accepts clients: new ones, and those that the primary in this process returns.
+//! Accepts clients.
 
-use super::{Forwarder, Origin, WaitingClient};
+use super::{Forwarder, WaitingClient};
 use crate::client::Client;
-use crate::client_state::{ClientState, Disconnect};
+use crate::client_state::ClientState;
 use crate::greeting::Transport;
-use crate::resumption::Resumption;
-use connector::{ReturnedClient, RouteTls};
+use connector::RouteTls;
 use machine::{Action, ConnId, Instant, Out, Peer, Token};
 use session::admission::{DENIED_PUBLIC, TOO_MANY_CLIENTS, is_public};
 
@@ -18,17 +17,9 @@ impl Forwarder {
         now: Instant,
         out: &mut Out,
     ) {
-        let origin = match listener {
-            Token::STARTED_TLS => Origin::Known,
-            Token::RETURNED => Origin::Returned,
-            _ => Origin::New,
-        };
+        let is_new = listener != Token::STARTED_TLS;
         let port = if let Peer::Tcp { local, .. } = peer { local.port() } else { 0 };
-        let name = if origin == Origin::New {
-            self.ports.name(listener)
-        } else {
-            self.ports.name_at(port)
-        };
+        let name = if is_new { self.ports.name(listener) } else { self.ports.name_at(port) };
         let Some(route) = name.map(String::from) else { return out.close(conn) };
         if self.pairs.count() + self.waiting.len() >= self.max_clients {
             out.queue(conn, format!("-{TOO_MANY_CLIENTS}\r\n").as_bytes());
@@ -50,18 +41,15 @@ impl Forwarder {
             client.state.prefer_replica();
         }
         self.waiting
-            .insert(conn, WaitingClient { origin, ..WaitingClient::new(Box::new(client), now) });
-        if origin != Origin::Returned {
-            out.act(Action::PauseReads { conn });
-            self.connect(conn, now, out);
-        }
+            .insert(conn, WaitingClient { is_new, ..WaitingClient::new(Box::new(client), now) });
+        out.act(Action::PauseReads { conn });
+        self.connect(conn, now, out);
     }
 
     /// How the proxy connects to the servers for a client that it has just accepted.
     fn transport(&self, listener: Token, out: &mut Out) -> Transport {
         let uses_tls = match self.replica_set.as_ref().map(|route| &route.tls) {
             Some(RouteTls::Separate { connects, .. }) => *connects,
-            _ if listener == Token::RETURNED => self.decrypts(),
             _ => listener == Token::STARTED_TLS,
         };
         if uses_tls {
@@ -76,24 +64,5 @@ impl Forwarder {
         use RouteTls::{Decrypt, DecryptWithUsers, Separate};
         let tls = self.replica_set.as_ref().map(|route| &route.tls);
         matches!(tls, Some(Decrypt | DecryptWithUsers(_) | Separate { listens: true, .. }))
-    }
-
-    /// Takes the state with which the input of a returned client begins, and returns its length.
-    #[cold]
-    pub(super) fn restore(
-        &mut self,
-        conn: ConnId,
-        input: &[u8],
-        now: Instant,
-        out: &mut Out,
-    ) -> Result<usize, Disconnect> {
-        let waiting = self.waiting.get_mut(&conn).ok_or(Disconnect)?;
-        let (returned, len) = ReturnedClient::decode(input).ok_or(Disconnect)?;
-        let (client, budget) = (&mut waiting.client, self.budget.clone());
-        client.resumption =
-            Some(Resumption::of_returned(budget, &returned, &mut client.state, now)?);
-        waiting.origin = Origin::Known;
-        self.connect(conn, now, out);
-        Ok(len)
     }
 }

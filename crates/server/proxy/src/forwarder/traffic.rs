@@ -1,7 +1,7 @@
 //! Passes the bytes of a pair from one end to the other, with backpressure.
 
 use super::replica_reads::Offer;
-use super::{Forwarder, MAX_QUEUED, Origin};
+use super::{Forwarder, MAX_QUEUED};
 use crate::client::Client;
 use crate::client_state::{Disconnect, INVALIDATE_ALL};
 use crate::pairs::End;
@@ -13,9 +13,6 @@ impl Forwarder {
         let Some(End { other, client, finished: false }) = self.pairs.end_mut(conn) else {
             if self.tunnels.is_in_handshake(conn) {
                 return self.on_handshake_reply(conn, bytes, now, out);
-            } else if self.waiting.get(&conn).is_some_and(|own| own.origin == Origin::Returned) {
-                let Ok(len) = self.restore(conn, bytes, now, out) else { return out.close(conn) };
-                out.consumed(len);
             }
             // The server is not connected yet, or the client is being closed.
             return out.act(Action::PauseReads { conn });

@@ -174,6 +174,11 @@ impl Backend {
         }
     }
 
+    /// The servers of a cluster that have slots.
+    pub(crate) fn slot_owners(&self) -> &[u32] {
+        if let Backend::Cluster(cluster) = self { &cluster.servers } else { &[] }
+    }
+
     /// The primaries of a cluster, including those of a deployment that have no slots.
     pub(crate) fn all_primaries(&self) -> Vec<u32> {
         let Backend::Cluster(cluster) = self else { return Vec::new() };

@@ -249,11 +249,11 @@ fn array(elements: &[&[u8]]) -> Vec<u8> {
     [&[head.as_bytes()], elements].concat().concat()
 }
 
-/// Splits an array or set reply into its encoded elements.
-fn elements(list: &[u8]) -> Option<Vec<&[u8]>> {
+/// Splits an array, a set or a push message into its encoded elements.
+pub(crate) fn elements(list: &[u8]) -> Option<Vec<&[u8]>> {
     let end = memchr::memchr(b'\n', list)?;
     let count = match list.first()? {
-        b'*' | b'~' => number::parse_usize(list[1..end].strip_suffix(b"\r")?)?,
+        b'*' | b'~' | b'>' => number::parse_usize(list[1..end].strip_suffix(b"\r")?)?,
         _ => return None,
     };
     let mut rest = &list[end + 1..];

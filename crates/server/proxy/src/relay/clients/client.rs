@@ -5,6 +5,7 @@ use super::transaction::Transaction;
 use crate::relay::lanes::Lane;
 use crate::relay::links::{LinkId, Links};
 use crate::relay::login::{Login, LoginId, Mode};
+use crate::relay::notifications::Notifications;
 use crate::relay::request::{ClientId, RequestId};
 use machine::{Instant, Out};
 use std::collections::BTreeSet;
@@ -62,6 +63,8 @@ pub(crate) struct Client {
     pub(crate) watched: Option<Watched>,
     /// Its pub/sub connections to servers.
     pub(crate) pubsub_links: Vec<LinkId>,
+    /// Present once it has subscribed to the keyspace notifications of a cluster.
+    pub(crate) notifications: Option<Box<Notifications>>,
     pub(crate) pending_auth: Option<Box<PendingAuth>>,
     pub(crate) checks: Checks,
 }
@@ -134,6 +137,7 @@ impl Client {
             dedicated: None,
             watched: None,
             pubsub_links: Vec::new(),
+            notifications: None,
             pending_auth: None,
             checks: Checks::default(),
         }

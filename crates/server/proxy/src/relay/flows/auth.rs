@@ -62,6 +62,7 @@ impl Relay {
                 cx.client.watched = None;
                 self.links.close(cx.client.dedicated.take(), cx.out);
                 self.links.close(cx.client.pubsub_links.drain(..), cx.out);
+                cx.client.notifications = None;
             }
             _ => {}
         }

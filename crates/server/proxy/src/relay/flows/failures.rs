@@ -208,6 +208,10 @@ impl Relay {
     fn check_subscribers(&mut self, now: Now, out: &mut Out) {
         let subscribers = self.links.iter().filter(|(_, link)| link.subscriber().is_some());
         for id in subscribers.map(|(id, _)| id).collect::<Vec<LinkId>>() {
+            let client = self.links.get(id).and_then(Link::subscriber);
+            if let Some(client) = client.filter(|client| self.is_due_to_resubscribe(*client, id)) {
+                out.close_after_flush(client.conn);
+            }
             let Some(link) = self.links.get_mut(id) else { continue };
             let Some(is_primary) = self.backends[link.front].is_primary(link.server) else {
                 continue;

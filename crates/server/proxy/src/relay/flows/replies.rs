@@ -4,8 +4,10 @@ use super::Relay;
 use crate::client_state::INVALIDATION;
 use crate::relay::backends::cluster::{self, DISCARDED};
 use crate::relay::clients::LongReply;
+use crate::relay::clients::client::Client;
 use crate::relay::links::{Link, LinkId, Skipped, SubscriptionReply};
 use crate::relay::merge::{LINE_ENDING, Pieces, is_denial, is_error};
+use crate::relay::notifications;
 use crate::relay::request::{ClientId, Recipient};
 use connector::Target;
 use machine::{Level, Now, Out};
@@ -256,10 +258,17 @@ impl Relay {
         let Some(subscriber @ ClientId { conn, .. }) = link.subscriber() else { return };
         // The first word of a list, such as `message`.
         let kind = reply.split(|byte| *byte == b'\n').nth(2).unwrap_or_default().trim_ascii_end();
+        let server = link.server;
+        let is_hidden = self.clients.get(subscriber).is_some_and(|client| {
+            client.notifications.is_some()
+                && client.pubsub_links.first() != Some(&id)
+                && !notifications::is_forwarded(reply, kind)
+        });
         if link.take_pong(reply, kind) {
             return;
         } else if link.pending().is_empty() {
             return match kind {
+                _ if is_hidden => {}
                 // Its slot has moved. A plain client subscribes again only on a new connection.
                 b"sunsubscribe" => out.close_after_flush(conn),
                 _ if out.queued(conn) > MAX_OUTPUT => self.drop_subscriber(subscriber, out),
@@ -267,6 +276,7 @@ impl Relay {
             };
         }
         let (error, is_subscribed) = match link.subscription_reply(reply, kind) {
+            SubscriptionReply::Forward if is_hidden => return,
             SubscriptionReply::Forward => return out.queue(conn, reply),
             SubscriptionReply::Kept => return,
             SubscriptionReply::Done { error, is_subscribed } => (error, is_subscribed),
@@ -286,8 +296,14 @@ impl Relay {
             return self.defer_held(conn, now, out);
         }
         self.with_client(conn, now, out, |_, cx| {
-            cx.client.held = None;
-            cx.reply(&error);
+            let Client { notifications, held, .. } = &mut *cx.client;
+            let names = Vec::from_iter(held.iter().flatten().skip(1).map(|name| &name[..]));
+            let names = error.is_empty().then_some(&names[..]);
+            // The held request is dispatched again, until the client's own server has answered it.
+            if !notifications.as_mut().is_some_and(|own| own.on_answered(server, names)) {
+                cx.client.held = None;
+                cx.reply(&error);
+            }
         });
         self.resume(conn, now, out);
     }

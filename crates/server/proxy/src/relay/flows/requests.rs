@@ -151,6 +151,7 @@ impl Relay {
         let has_expired = self.with_client(conn, now, out, |relay, cx| {
             let has_expired = relay.deferred.defer(&mut relay.backends, cx);
             cx.client.held.take_if(|_| has_expired);
+            cx.client.notifications.iter_mut().for_each(|own| own.abandon_request());
             has_expired
         });
         if has_expired == Some(true) {

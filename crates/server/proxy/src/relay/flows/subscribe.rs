@@ -4,9 +4,15 @@
 //! marker PING, whose reply, even an error, shows that the command is fully answered.
 
 use super::{Context, Relay};
+use crate::relay::clients::client::Client;
 use crate::relay::commands::rules::CROSSSLOT;
-use crate::relay::request::{OutgoingRequest, PendingRequest, Recipient, Request, RequestId};
+use crate::relay::links::LinkId;
+use crate::relay::notifications;
+use crate::relay::request::{
+    ClientId, OutgoingRequest, PendingRequest, Recipient, Request, RequestId,
+};
 use session::admission::TOO_MANY_CLIENTS;
+use std::collections::BTreeSet;
 use wire::command::{self, CommandId};
 
 /// The argument of the marker PING.
@@ -34,26 +40,76 @@ impl Relay {
             _ => backend.owner(shard.unwrap_or(backend.pubsub_shard())).map(|(server, _)| server),
         };
         let Some(server) = server else { return self.deferred.defer(&mut self.backends, cx) };
-        let known = client.pubsub_links.iter().find(|id| self.links.server(**id) == Some(server));
-        let id = match known {
-            Some(id) => *id,
-            None if self.links.can_acquire(server, client.login) => {
-                let id = self.links.acquire(server, client.login, client.id, cx.out);
-                client.pubsub_links.push(id);
-                id
-            }
-            None => return cx.reply_error(TOO_MANY_CLIENTS),
+        let Some(mut id) = self.pubsub_link(server, cx) else {
+            return cx.reply_error(TOO_MANY_CLIENTS);
         };
+        let other = self.next_other_server(request, server, cx.client);
+        if let Some(other) = other {
+            let Some(link) = self.pubsub_link(other, cx) else {
+                cx.client.notifications.iter_mut().for_each(|own| own.abandon_request());
+                return cx.reply_error(TOO_MANY_CLIENTS);
+            };
+            id = link;
+        }
+        if let Some(notifications) = &mut cx.client.notifications {
+            notifications.on_sent(spec.id, other.is_some());
+        }
+        let client = &*cx.client;
         let mut request = raw.to_vec();
         self.frontends.renames(client.front).encode(CommandId::Ping, &[MARKER], &mut request);
         let recipient = Recipient::Client(RequestId { client: client.id, number: 0, part: 0 });
         let outgoing = OutgoingRequest { shard: 0, writes: true, request: &request };
         let pending = PendingRequest::new(recipient, &outgoing, cx.now.mono);
-        if let Some(link) = self.links.get_mut(id) {
-            link.begin_pubsub();
-        }
         self.links.push(id, PendingRequest { dedicated: true, ..pending }, &request);
         cx.hold(args);
         true
+    }
+
+    /// The client's pub/sub connection to a server, unless the proxy has too many connections.
+    fn pubsub_link(&mut self, server: u32, cx: &mut Context<'_>) -> Option<LinkId> {
+        let client = &mut *cx.client;
+        let known = client.pubsub_links.iter().find(|id| self.links.server(**id) == Some(server));
+        if known.is_some() || !self.links.can_acquire(server, client.login) {
+            return known.copied();
+        }
+        let id = self.links.acquire(server, client.login, client.id, cx.out);
+        self.links.get_mut(id)?.begin_pubsub();
+        client.pubsub_links.push(id);
+        Some(id)
+    }
+
+    /// The next server besides `own` that needs a request because of keyspace notifications.
+    fn next_other_server(
+        &self,
+        request: Request<'_>,
+        own: u32,
+        client: &mut Client,
+    ) -> Option<u32> {
+        let (id, backend) = (request.spec.id, &self.backends[client.front]);
+        let servers = if notifications::subscribes(id, &request.args[1..]) && backend.is_cluster() {
+            client.notifications.get_or_insert_default();
+            backend.slot_owners().to_vec()
+        } else if matches!(id, CommandId::Unsubscribe | CommandId::Punsubscribe) {
+            client.pubsub_links.iter().filter_map(|link| self.links.server(*link)).collect()
+        } else {
+            return None;
+        };
+        let others = servers.into_iter().filter(|server| *server != own);
+        client.notifications.as_ref()?.next_server(others)
+    }
+
+    /// Whether a client would miss notifications or get them twice, because the primaries are no
+    /// longer those to which it has subscribed. That is checked only for its first `link`.
+    pub(super) fn is_due_to_resubscribe(&mut self, id: ClientId, link: LinkId) -> bool {
+        let client = self.clients.get(id).filter(|own| own.pubsub_links.first() == Some(&link));
+        // A request that is under way has changed only some of the connections.
+        let Some(client) = client.filter(|own| own.notifications.is_some() && own.held.is_none())
+        else {
+            return false;
+        };
+        let servers = client.pubsub_links.iter().filter_map(|link| self.links.server(*link));
+        let primaries = self.backends[client.front].slot_owners().iter().copied();
+        client.notifications.as_ref().is_some_and(|own| !own.is_empty())
+            && BTreeSet::from_iter(servers) != BTreeSet::from_iter(primaries)
     }
 }

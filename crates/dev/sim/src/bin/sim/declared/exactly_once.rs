@@ -8,7 +8,7 @@ use super::pods::{PROXY_PORT, Site};
 use super::subscriber::News;
 use crate::client::{Client, Connection};
 use crate::deployment::Outcome;
-use crate::partitions::separate;
+use crate::partitions::{one_way, separate};
 use deployment::Shape;
 use machine::Span;
 use sim::World;
@@ -161,7 +161,7 @@ impl CountingClient {
                 observations.pushed += 1;
                 add(format!("RPUSH queue {}", observations.pushed), Expected::Pushed);
             }
-            7 if self.is_strict && self.is_producer && !self.is_cluster => {
+            7 if self.is_strict && self.is_producer => {
                 let observations = self.observations.borrow();
                 let mut news = observations.news.borrow_mut();
                 news.published += 1;
@@ -320,6 +320,8 @@ pub(super) enum Failure {
     Failover,
     Suspension,
     Partition,
+    /// It receives nothing, or nothing that it sends arrives.
+    OneWayPartition,
     /// Only its connections to the proxy's host are reset.
     Reset,
     FullDisk,
@@ -329,9 +331,10 @@ pub(super) enum Failure {
 
 impl Failure {
     /// The failures that a cluster's proxy hides too.
-    pub(super) const COMMON: [Failure; 7] = {
-        use Failure::{Failover, Kill, Partition, PowerLoss, Reset, Suspension, Terminate};
-        [Kill, PowerLoss, Terminate, Failover, Suspension, Partition, Reset]
+    pub(super) const COMMON: [Failure; 8] = {
+        use Failure::{Failover, Kill, OneWayPartition, Partition, PowerLoss};
+        use Failure::{Reset, Suspension, Terminate};
+        [Kill, PowerLoss, Terminate, Failover, Suspension, Partition, OneWayPartition, Reset]
     };
     pub(super) const DISKS: [Failure; 3] =
         [Failure::FullDisk, Failure::FailingDisk, Failure::StalledDisk];
@@ -368,7 +371,8 @@ impl Site {
     fn begin_strict_clients(&mut self) -> Outcome<()> {
         self.sets[0].observations.borrow_mut().is_strict = true;
         self.await_popped_numbers()?;
-        self.news().borrow_mut().must_continue = true;
+        // A cluster's proxy disconnects a subscriber that may have missed a message.
+        self.news().borrow_mut().must_continue = !self.plan.shape.is_cluster;
         Ok(())
     }
 
@@ -392,9 +396,9 @@ impl Site {
         let target = self.sets[0].observations.borrow().pushed + 3;
         let is_done = |site: &Site| site.sets[0].observations.borrow().popped >= target;
         self.wait_until("the consumer gets no more numbers", is_done)?;
-        let (news, is_cluster) = (self.news(), self.plan.shape.is_cluster);
+        let news = self.news();
         let published = news.borrow().published;
-        let is_done = |_: &Site| is_cluster || news.borrow().received > published;
+        let is_done = |_: &Site| news.borrow().received > published;
         self.wait_until("the subscriber gets no more numbers", is_done).map(drop)
     }
 
@@ -445,6 +449,11 @@ impl Site {
             Failure::Failover => self.request_failover(number),
             Failure::Suspension => self.world.pause(process),
             Failure::Partition => separate(&mut self.world, &[host], &hosts, World::cut),
+            Failure::OneWayPartition => {
+                for (from, to) in one_way(host, self.rng.one_in(2), &hosts) {
+                    self.world.cut_one_way(from, to);
+                }
+            }
             Failure::Reset => self.world.reset(host, pods[PROXY_HOST].host),
             Failure::FullDisk => self.world.fill_disk(host, true),
             Failure::FailingDisk => self.world.fail_disk(host, true),

@@ -169,7 +169,7 @@ impl Plan {
     /// Three copies, and a spare whose proxy port has the clients that must notice no failover.
     pub(super) fn with_failovers(seed: u64) -> Self {
         let failures = [&Failure::COMMON[..], &Failure::DISKS].concat();
-        Plan { has_subscriber: true, ..Plan::with_failures(seed, &failures) }
+        Plan::with_failures(seed, &failures)
     }
 
     fn with_failures(seed: u64, failures: &[Failure]) -> Self {
@@ -178,6 +178,7 @@ impl Plan {
         Plan {
             shape: Shape { is_cluster: false, shards: 1, replicas: 2 },
             spares: 1,
+            has_subscriber: true,
             events: [Event::Found]
                 .into_iter()
                 .chain(failures)
