@@ -180,7 +180,10 @@ pub(crate) fn serve(
     let spare = 2 * SPARE_FILES + machine::io_thread_files(endpoints.io_threads);
     let files = files.map_err(|error| error.to_string())?.saturating_sub(spare);
     let tls = endpoints.tls;
-    let is_deployment = |front: &Frontend| matches!(&front.servers, BackendConfig::Cluster(seeds) if seeds.is_deployment);
+    let is_deployment = |front: &Frontend| match &front.servers {
+        BackendConfig::Cluster(seeds) => seeds.is_deployment,
+        BackendConfig::Pool(_) => false,
+    };
     let ends_silent_outgoing = endpoints.fronts.iter().any(is_deployment);
     let setup = RelaySetup {
         frontends: with_options(endpoints.fronts, clients, &tls),
