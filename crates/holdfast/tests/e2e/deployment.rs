@@ -60,7 +60,7 @@ fn sigterm_hands_over_and_replicaof_is_refused() {
 }
 
 #[test]
-fn a_primary_serves_its_proxy_port_itself_until_it_is_replaced() {
+fn the_proxy_port_of_the_primary_works_like_the_others() {
     let set = Deployment::start(3, "lossless-lease 3000");
     let old = set.primary();
     let [mut own, mut other] = [old, old + 1].map(|index| {
@@ -69,9 +69,10 @@ fn a_primary_serves_its_proxy_port_itself_until_it_is_replaced() {
         connection.ask(&format!("AUTH {PASSWORD}")).unwrap();
         connection
     });
-    let laddr = |port| format!("laddr=127.0.0.1:{port} ");
-    assert!(own.show("CLIENT INFO").unwrap().contains(&laddr(set.proxy(old))));
-    assert!(other.show("CLIENT INFO").unwrap().contains(&laddr(set.servers[old].port)));
+    let client_port = format!("laddr=127.0.0.1:{} ", set.servers[old].port);
+    for connection in [&mut own, &mut other] {
+        assert!(connection.show("CLIENT INFO").unwrap().contains(&client_port));
+    }
     // Subscribers of this channel outlive a failover, but not at a proxy port.
     own.ask("SUBSCRIBE +switch-master").unwrap();
     expect(set.servers[old].port, "FAILOVER", "OK");

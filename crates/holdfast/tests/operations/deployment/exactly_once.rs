@@ -175,11 +175,11 @@ fn the_same_holds_with_tls() {
 }
 
 #[test]
-fn the_clients_of_the_primarys_own_port_continue_after_a_manual_failover() {
-    for uses_tls in [false, true] {
-        let mut set = start("lossless-lease 3000", uses_tls);
+fn the_clients_of_the_primarys_own_port_continue_however_it_is_replaced() {
+    for (uses_tls, fault) in [(false, Fault::Suspend), (true, Fault::Failover)] {
+        let mut set = start("", uses_tls);
         let port = set.proxy(set.primary());
-        run_through_failovers(&mut set, port, uses_tls, &[Fault::Failover]);
+        run_through_failovers(&mut set, port, uses_tls, &[fault]);
     }
 }
 
@@ -202,7 +202,9 @@ fn such_a_client_keeps_its_user_and_its_transaction() {
     assert_eq!(watching.lines(&["MULTI", "SET k 7", "EXEC"])[2], "(null)");
     assert_eq!(queueing.lines(&["EXEC", "CLIENT GETNAME", "WAIT 2 0"]), ["[:1]", "worker", ":2"]);
     assert!(restricted.line("CONFIG GET port").starts_with("-NOPERM"));
-    assert_eq!([subscriber.rest(), identified.line("PING")], ["", "+PONG"]);
+    expect(port, "PUBLISH news kept", "1");
+    assert_eq!(subscriber.replies(1), ["[message news kept]"]);
+    assert_eq!(identified.line("PING"), "+PONG");
     anonymous.send(&requests(["GET k"]));
     assert!(anonymous.rest_or_reply().contains("NOAUTH"));
 }

@@ -12,6 +12,9 @@ use wire::sentinel::HELLO_CHANNEL;
 /// The subscribers of a replica set are on its primary, and this may be the former primary.
 const NOT_PUBLISHED: &str = "READONLY You can't publish on a replica, because the subscribers of \
     the primary would miss the message. Connect to a proxy port or to the primary";
+/// A cluster's proxy retries after this error. It may already have sent the same request to the new
+/// primary, if a partition has delayed this one.
+const NOT_RELAYED: &str = "CLUSTERDOWN The cluster is down";
 
 /// Returns the kind of subscription, and whether the command subscribes.
 fn subscription(id: CommandId) -> Option<(Topic, bool)> {
@@ -41,8 +44,8 @@ impl Node {
             if session.label.name.starts_with("sentinel-") {
                 self.note_hello(message, cx.now);
             }
-        } else if self.role.is_replica() && self.is_member() && self.clustering.is_none() {
-            return Reply::new(cx.buffer, session.protocol).error(NOT_PUBLISHED);
+        } else if let Some(error) = self.refusal_of_message(session) {
+            return Reply::new(cx.buffer, session.protocol).error(error);
         }
         let reached = if self.scripting.guard().is_running() {
             self.scripting.guard_mut().defer(Some(topic), channel, message);
@@ -51,6 +54,17 @@ impl Node {
             self.deliver_published(topic, args, session, cx.now, cx.out)
         };
         Reply::new(cx.buffer, session.protocol).integer(reached as i64);
+    }
+
+    /// Why a replica of a deployment does not take this client's message.
+    fn refusal_of_message(&self, session: &Session) -> Option<&'static str> {
+        if !self.role.is_replica() || !self.is_member() {
+            None
+        } else if self.clustering.is_none() {
+            Some(NOT_PUBLISHED)
+        } else {
+            session.resumable.is_some().then_some(NOT_RELAYED)
+        }
     }
 
     /// Passes the message of such a request to the subscribers and the other servers. Returns the

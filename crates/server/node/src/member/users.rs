@@ -93,6 +93,18 @@ impl Node {
         self.has_current_users(now)
             || self.member.get().verification.is_trusted()
             || !self.may_be_member() && (self.serves_until_adopted() || !has_other_users())
+            || self.is_unfinished_founder()
+    }
+
+    /// Whether this server has restarted between its adoption and the founding of its shard. It has
+    /// admitted no other member, and has to obey the order that repeats the adoption.
+    fn is_unfinished_founder(&self) -> bool {
+        if !self.is_member() || self.member.is_enrolled() || !self.data.has_data() {
+            return false;
+        }
+        let manager = &self.member.get().manager;
+        let mut members = manager.reports().filter(|(_, peer)| peer.deployment.is_some());
+        manager.reaches_all_peers() && members.all(|(_, peer)| peer.run == self.run_id)
     }
 
     /// Whether this server is a member, or has not read the file that tells.

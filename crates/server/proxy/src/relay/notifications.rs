@@ -78,7 +78,9 @@ impl Notifications {
             self.asked.insert(server);
         } else {
             self.abandon_request();
-            names.into_iter().for_each(|names| self.apply(id, names));
+            if let Some(names) = names {
+                self.apply(id, names);
+            }
         }
         is_other
     }

@@ -374,7 +374,7 @@ impl Site {
         }
         if set == 0 && number == PROXY_HOST && self.plan.has_subscriber {
             let is_resp3 = self.plan.seed.is_multiple_of(2);
-            let subscriber = NewsSubscriber::new(&observations.borrow().news, is_resp3);
+            let subscriber = NewsSubscriber::new(&observations.borrow().news, is_resp3, is_cluster);
             pod.clients.push(client::start(world, pod.host, subscriber));
         }
         let console = Console::start(world, pod.host, PORT);

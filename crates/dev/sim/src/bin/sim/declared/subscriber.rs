@@ -6,6 +6,7 @@ use crate::deployment::Outcome;
 use machine::Span;
 use sim::local_client::show;
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 use wire::value::Value;
@@ -32,13 +33,17 @@ impl News {
 pub(super) struct NewsSubscriber {
     news: Rc<RefCell<News>>,
     is_resp3: bool,
+    /// The bus of a cluster may lose or delay a message, so only a repeated one is wrong there.
+    is_cluster: bool,
+    /// The numbers on this connection, for the channel and for the pattern.
+    seen: [BTreeSet<u64>; 2],
     /// The last number on this connection for the channel, and for the pattern.
     last: [Option<u64>; 2],
 }
 
 impl NewsSubscriber {
-    pub(super) fn new(news: &Rc<RefCell<News>>, is_resp3: bool) -> Self {
-        NewsSubscriber { news: Rc::clone(news), is_resp3, last: [None; 2] }
+    pub(super) fn new(news: &Rc<RefCell<News>>, is_resp3: bool, is_cluster: bool) -> Self {
+        NewsSubscriber { news: Rc::clone(news), is_resp3, is_cluster, ..Self::default() }
     }
 
     fn report(&self, what: &str) {
@@ -61,6 +66,7 @@ impl Client for NewsSubscriber {
 
     fn on_connect(&mut self, conn: &mut Connection<'_>) {
         self.last = [None; 2];
+        self.seen = Default::default();
         if self.is_resp3 {
             // It has a reply log too.
             conn.send("HELLO 3");
@@ -87,7 +93,8 @@ impl Client for NewsSubscriber {
         let kinds = ["message", "pmessage"];
         let Some(kind) = kinds.iter().position(|kind| *kind == show(&words[0])) else { return };
         let number = words.last().and_then(|word| show(word).parse().ok()).unwrap_or(0);
-        if self.last[kind].is_some_and(|last| number != last + 1) {
+        let is_out_of_order = self.last[kind].is_some_and(|last| number != last + 1);
+        if !self.seen[kind].insert(number) || is_out_of_order && !self.is_cluster {
             self.report(&format!("gets the {} {number}", kinds[kind]));
         }
         self.last[kind] = Some(number);
