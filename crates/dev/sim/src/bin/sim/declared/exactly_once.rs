@@ -564,12 +564,11 @@ mod tests {
     }
 
     #[test]
-    fn a_worker_on_the_port_of_a_stopping_primary_records_its_last_job() {
+    fn a_worker_on_the_client_port_of_a_stopping_primary_records_its_last_job() {
         let mut site = formed(Plan::with_failovers(1));
         let pod = &site.sets[0].pods[site.primaries().pop_first().expect("a primary")];
         let (host, process) = (pod.host, pod.process.expect("it is running"));
-        let [popping, recording] =
-            [(); 2].map(|()| Console::start(&mut site.world, host, PROXY_PORT));
+        let [popping, recording] = [(); 2].map(|()| Console::start(&mut site.world, host, PORT));
         let ask = |site: &mut Site, console: &Console, line: &str| {
             console.send(&mut site.world, request(line));
             site.run(Span::millis(60)).expect("no invariant is violated");
