@@ -15,6 +15,17 @@ fn no_client_waits_behind_the_long_request_of_another() {
 }
 
 #[test]
+fn a_transaction_with_a_long_command_leaves_the_shared_link() {
+    let mut rig = Rig::deployment();
+    let client = rig.client();
+    rig.ask(&client, "GET a; MULTI; LRANGE l 0 -1; EXEC");
+    rig.ask(&client, "MULTI; GET b; EXEC");
+    let [get, long, short] =
+        ["GET a", "LRANGE l 0 -1", "GET b"].map(|line| rig.connection_of(1, line));
+    assert!(long != get && short == get);
+}
+
+#[test]
 fn a_client_changes_its_lane_only_when_it_has_all_its_replies() {
     let mut rig = Rig::deployment();
     let client = rig.client();

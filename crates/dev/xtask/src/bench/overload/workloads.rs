@@ -16,7 +16,7 @@ const DURATION: Duration = Duration::from_secs(3);
 /// Longer than `script-time-limit`.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the keys of `expiry` live: long enough to write all of them.
-const TIME_TO_LIVE_PER_KEY: Duration = Duration::from_micros(12);
+const TIME_TO_LIVE_PER_KEY: Duration = Duration::from_micros(20);
 
 /// Where a workload runs, and its size.
 #[derive(Clone, Copy)]

@@ -6,6 +6,7 @@
 
 use crate::relay::backends::Backend;
 use crate::relay::commands::rules;
+use crate::relay::lanes;
 use crate::relay::request::{Framing, LARGE, OutgoingRequest, Request};
 use wire::command::{self, CommandId, Group, flag};
 
@@ -26,6 +27,8 @@ pub(crate) struct Transaction {
     /// The shard of their keys.
     shard: Option<u16>,
     writes: bool,
+    /// It has a command that needs one of the slow lanes.
+    can_take_long: bool,
     /// A command was rejected, so EXEC fails.
     is_aborted: bool,
 }
@@ -82,7 +85,12 @@ impl Transaction {
         self.bytes.extend_from_slice(raw);
         self.count += 1;
         self.writes |= !spec.flags.has(flag::READONLY);
+        self.can_take_long |= lanes::can_take_long(spec);
         Ok(())
+    }
+
+    pub(crate) fn can_take_long(&self) -> bool {
+        self.can_take_long
     }
 
     /// Records that all of its commands were queued before the decoder has passed them.

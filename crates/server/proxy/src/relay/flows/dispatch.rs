@@ -35,7 +35,7 @@ impl Relay {
     #[inline]
     fn choose_lane(&self, spec: Option<&Command>, raw: &[u8], cx: &mut Context<'_>) -> bool {
         let client = &mut *cx.client;
-        // A node runs a transaction at once, and a tracking client has links of its own.
+        // A transaction chooses its lane at EXEC, and a tracking client has links of its own.
         let is_exempt = client.transaction.is_some() || cx.session.push.tracked.is_some();
         let needed = if spec.is_some_and(lanes::can_take_long) && !is_exempt {
             Lane::SLOW[0]

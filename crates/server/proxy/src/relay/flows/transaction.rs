@@ -5,6 +5,7 @@ use crate::relay::clients::client::{Client, Watched};
 use crate::relay::clients::transaction::{QueueContext, Transaction};
 use crate::relay::commands::next_request;
 use crate::relay::commands::rules::CROSSSLOT;
+use crate::relay::lanes::Lane;
 use crate::relay::links::Links;
 use crate::relay::merge::{MergePolicy, QUEUED, ReplyMerger, complete};
 use crate::relay::request::{OutgoingRequest, PendingRequest, Recipient, Request};
@@ -103,9 +104,17 @@ impl Relay {
     fn exec(&mut self, raw: &[u8], cx: &mut Context<'_>) -> bool {
         let Some(transaction) = &cx.client.transaction else { return true };
         let (shard, pipelined) = (transaction.shard(), transaction.pipelined_commands());
-        // The checks of its commands may still abort it, and its connection is not the shared one.
-        if (pipelined.is_none() || cx.client.watched.is_some()) && !cx.client.is_answered() {
+        let changes_lane = self.links.logs_replies()
+            && transaction.can_take_long()
+            && cx.client.lane < Lane::SLOW[0];
+        // The checks of its commands may still abort it, and it may use another connection than the
+        // client's earlier requests.
+        let must_wait = pipelined.is_none() || cx.client.watched.is_some() || changes_lane;
+        if must_wait && !cx.client.is_answered() {
             return false;
+        }
+        if changes_lane {
+            cx.client.lane = self.links.slow_lane(cx.client.login, cx.now.mono);
         }
         let is_in_order = cx.is_in_order(&self.backends[cx.client.front]);
         if !is_in_order || !cx.may_follow(shard.as_slice()) || !self.may_send(true, cx) {
