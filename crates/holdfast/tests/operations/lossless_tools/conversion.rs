@@ -292,6 +292,18 @@ fn a_proxy_port_opens_once_and_only_where_there_is_a_proxy() {
 }
 
 #[test]
+fn enable_names_a_proxy_port_that_is_in_use_and_opens_another() {
+    let (servers, ports) = (replicated(""), ports::reserve_range(6));
+    let _taken = [0, 1, 2].map(|rank| TcpListener::bind(local(ports + rank)).unwrap());
+    let remedy = "Free that port or choose another with --proxy-port";
+    lossless(&format!("enable --proxy-port {ports}"), servers[0].port, (1, remedy));
+    lossless(&format!("enable --proxy-port {}", ports + 3), servers[0].port, ON);
+    for rank in 3..6 {
+        expect(ports + rank, "SET a 1", "+OK");
+    }
+}
+
+#[test]
 fn the_servers_of_up_with_sentinels_stay_a_deployment() {
     let port = ports::reserve_range(10);
     let mut up = Up::spawn(TestDir::new(), port, &["--sentinel", "--lossless"]).ready();

@@ -30,3 +30,34 @@ fn a_former_primary_refuses_a_message_that_no_subscriber_would_get() {
         assert!(replies(&d.sent(0, command))[0].starts_with("-READONLY"));
     }
 }
+
+#[test]
+fn the_acl_rules_of_the_manual_allow_discovery_and_no_failover() {
+    let manual = include_str!("../../../../../docs/clients.md");
+    let rules = manual.lines().find(|line| line.starts_with("+sentinel ")).expect("the rules");
+    let mut d = Deployment::replica_set();
+    let created = d.sent(0, &format!("ACL SETUSER app on >secret {rules}"));
+    d.world.run_for(Span::secs(1));
+    assert_eq!(replies(&created), ["OK"]);
+    let mut reply_to = |command: &str| {
+        let client = d.sent(1, "AUTH app secret");
+        client.borrow_mut().outgoing.push_back(format!("{command}\r\n").into_bytes());
+        d.world.run_for(Span::millis(100));
+        let replies = replies(&client);
+        assert_eq!(replies[0], "OK");
+        replies[1].clone()
+    };
+    for command in [
+        "SENTINEL GET-MASTER-ADDR-BY-NAME shop",
+        "SENTINEL REPLICAS shop",
+        "CLIENT SETINFO LIB-NAME go-redis",
+        "SUBSCRIBE +switch-master +replica-reconf-done -sdown",
+    ] {
+        let reply = reply_to(command);
+        assert!(!reply.starts_with('-'), "{command}: {reply}");
+    }
+    for command in ["SENTINEL FAILOVER shop", "SUBSCRIBE news", "GET a"] {
+        let reply = reply_to(command);
+        assert!(reply.starts_with("-NOPERM"), "{command}: {reply}");
+    }
+}

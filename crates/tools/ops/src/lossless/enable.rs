@@ -228,7 +228,16 @@ impl Conversion<'_> {
                 continue;
             };
             // A `proxy-port` has had no effect on a server outside a cluster and a deployment.
-            self.set(node, &[("proxy-port", port.to_string().as_bytes())])?;
+            match self.set(node, &[("proxy-port", port.to_string().as_bytes())]) {
+                Err(refusal @ client::Error::Reply(..)) => {
+                    return Err(Error::Refused(format!(
+                        "The deployment is ready, but proxy port {port} cannot be opened on \
+                         {refusal}. Free that port or choose another with --proxy-port, and run \
+                         the command again."
+                    )));
+                }
+                result => result?,
+            }
             let host = peer_address(&self.deployment, node).0.clone();
             addresses.push(name(&(host, port as u16)));
         }
