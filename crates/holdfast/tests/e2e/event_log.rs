@@ -112,6 +112,14 @@ fn a_cluster_records_a_crash_and_manual_failovers() {
     }
 }
 
+/// The earliest Unix time at which this Sentinel can have had the primary's latest reply.
+fn last_reply_of_primary(sentinel: &Server) -> u128 {
+    let asked = now_ms();
+    let shown = sentinel.client().line("SENTINEL MASTER db");
+    let age = shown.split(' ').skip_while(|word| *word != "last-ok-ping-reply").nth(1);
+    asked - age.expect("the field").parse::<u128>().expect("a number")
+}
+
 #[test]
 fn the_leading_sentinel_records_its_failovers_and_keeps_them_across_a_kill() {
     let mut group = SentinelGroup::start([Program::Holdfast; 3], 600_000);
@@ -135,22 +143,25 @@ fn the_leading_sentinel_records_its_failovers_and_keeps_them_across_a_kill() {
             is_ready && shown[0].contains(" flags master ")
         });
     }
-    let killed = now_ms();
+    // A process that is killed with unread requests resets its connections. The last contact is
+    // then its last reply, and not its end.
+    let replied = group.sentinels.each_ref().map(last_reply_of_primary);
     group.servers[second].process.kill();
     let third = until("a failover", || group.primary().filter(|new| *new != second));
     let crash = |server: &Server| {
         find(server.port, "failover").filter(|event| event.fields("cause") == "crash")
     };
-    let mut leaders: Vec<_> =
-        group.sentinels.iter_mut().filter(|sentinel| crash(sentinel).is_some()).collect();
-    let [leader] = &mut leaders[..] else { panic!("{} leaders", leaders.len()) };
+    let sentinels = group.sentinels.iter_mut().zip(replied);
+    let mut leaders: Vec<_> = sentinels.filter(|(sentinel, _)| crash(sentinel).is_some()).collect();
+    let [(leader, replied)] = &mut leaders[..] else { panic!("{} leaders", leaders.len()) };
     wait_until_written(file(leader), "cause=crash");
     leader.restart();
     let event = until("the history is read", || crash(leader));
     let expected = format!("{} {} :2", addresses[second], addresses[third]);
     assert_eq!(event.fields("old-primary new-primary quorum"), expected);
     assert!((2..=3).contains(&event.integer("votes")) && event.integer("epoch") >= 2);
-    event.assert_contact_after(killed - 1);
+    // The Sentinel rounds the age of the reply down, and so may the conversion between its clocks.
+    event.assert_contact_after(*replied - 2);
     assert_eq!(wait_for(group.servers[third].port, "promoted").fields("cause"), "replicaof");
 }
 

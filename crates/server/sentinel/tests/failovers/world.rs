@@ -116,6 +116,10 @@ impl World {
         self.pass(15_000);
     }
 
+    pub(crate) fn unix_ms(&self) -> u64 {
+        self.now.wall.millis()
+    }
+
     pub(crate) fn has_logged(&self, what: &str) -> bool {
         self.log.iter().any(|line| line.contains(what))
     }
@@ -195,6 +199,7 @@ impl World {
     pub(crate) fn pass(&mut self, millis: u64) {
         for _ in 0..millis / 5 {
             self.now.mono = self.now.mono + Span::millis(5);
+            self.now.wall.0 += 5000;
             self.answer_lookups();
             self.call(Event::Wake);
             for (conn, port) in self.conns.clone() {
@@ -268,12 +273,16 @@ impl World {
         self.disconnect(port);
     }
 
-    /// A server's connections break.
+    /// A server closes its connections.
     pub(crate) fn disconnect(&mut self, port: u16) {
+        self.end_connections(port, CloseReason::Remote);
+    }
+
+    pub(crate) fn end_connections(&mut self, port: u16, why: CloseReason) {
         for conn in
             self.conns.extract_if(.., |_, of| *of == port).map(|(conn, _)| conn).collect::<Vec<_>>()
         {
-            self.call(Event::Closed { conn, why: CloseReason::Remote });
+            self.call(Event::Closed { conn, why });
         }
     }
 
