@@ -26,6 +26,16 @@ fn a_transaction_with_a_long_command_leaves_the_shared_link() {
 }
 
 #[test]
+fn a_tracking_client_keeps_its_link_for_a_long_transaction() {
+    let mut rig = Rig::deployment();
+    let client = rig.client();
+    rig.ask(&client, "CLIENT TRACKING ON NOLOOP");
+    rig.ask(&client, "GET a");
+    rig.ask(&client, "MULTI; LRANGE l 0 -1; EXEC");
+    assert_eq!(rig.connection_of(1, "LRANGE l 0 -1"), rig.connection_of(1, "GET a"));
+}
+
+#[test]
 fn a_client_changes_its_lane_only_when_it_has_all_its_replies() {
     let mut rig = Rig::deployment();
     let client = rig.client();

@@ -104,8 +104,10 @@ impl Relay {
     fn exec(&mut self, raw: &[u8], cx: &mut Context<'_>) -> bool {
         let Some(transaction) = &cx.client.transaction else { return true };
         let (shard, pipelined) = (transaction.shard(), transaction.pipelined_commands());
+        // A tracking client has links of its own, and each further one repeats its invalidations.
         let changes_lane = self.links.logs_replies()
             && transaction.can_take_long()
+            && cx.session.push.tracked.is_none()
             && cx.client.lane < Lane::SLOW[0];
         // The checks of its commands may still abort it, and it may use another connection than the
         // client's earlier requests.
