@@ -20,6 +20,9 @@ const QUIET_TIME: Duration = Duration::from_secs(2);
 const PERSISTENCE: [(&str, &str); 3] =
     [("appendonly", "yes"), ("appendfsync", "always"), ("no-appendfsync-on-rewrite", "no")];
 
+/// A part of the error with which CONFIG SET refuses a port that another process has.
+const PORT_IN_USE: &str = "already in use";
+
 /// What the operator has specified for [`Conversion::enable`].
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
@@ -229,7 +232,7 @@ impl Conversion<'_> {
             };
             // A `proxy-port` has had no effect on a server outside a cluster and a deployment.
             match self.set(node, &[("proxy-port", port.to_string().as_bytes())]) {
-                Err(refusal @ client::Error::Reply(..)) => {
+                Err(refusal) if refusal.to_string().contains(PORT_IN_USE) => {
                     return Err(Error::Refused(format!(
                         "The deployment is ready, but proxy port {port} cannot be opened on \
                          {refusal}. Free that port or choose another with --proxy-port, and run \
