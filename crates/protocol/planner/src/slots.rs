@@ -111,7 +111,15 @@ impl Slots {
 
 impl FromIterator<u16> for Slots {
     fn from_iter<I: IntoIterator<Item = u16>>(slots: I) -> Self {
-        Slots::merged(slots.into_iter().map(|slot| (slot, slot)).collect())
+        // Most sets are a few long ranges in ascending order, which leaves little to sort.
+        let mut ranges: Vec<(u16, u16)> = Vec::new();
+        for slot in slots {
+            match ranges.last_mut() {
+                Some((_, last)) if *last + 1 == slot => *last = slot,
+                _ => ranges.push((slot, slot)),
+            }
+        }
+        Slots::merged(ranges)
     }
 }
 
