@@ -243,7 +243,7 @@ impl Node {
         let slice_began = out.ticks();
         self.resume_guard(&run, now, out);
         let outcome = if let Some(cause) = self.scripting.guard().stop_cause() {
-            self.undo_script((&mut run, &mut engine), cause, &mut reply, (now, out))
+            self.undo_script((&mut run, &mut engine), cause, &mut reply, out)
         } else {
             let name = run.callee.name.clone();
             run.own.swap(&mut session);

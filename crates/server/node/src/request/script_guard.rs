@@ -5,7 +5,6 @@ use super::Call;
 use crate::memory::Memory;
 use crate::node::Node;
 use crate::scripting::{DeferredMessage, ScriptRun, StopCause};
-use crate::slot_jobs::JobEnd;
 use machine::{Instant, Level, Now, Out, Span};
 use script::{Engine, Outcome};
 use session::{Awaited, Session, Topic, gate};
@@ -80,13 +79,14 @@ impl Node {
         (run, engine): (&mut ScriptRun, &mut Engine),
         cause: StopCause,
         reply: &mut Reply<'_>,
-        (now, out): (Now, &mut Out),
+        out: &mut Out,
     ) -> Outcome {
         engine.abandon();
-        let is_copying_slots = self.slot_export.as_ref().is_some_and(|export| !export.is_given());
-        if is_copying_slots && self.data.keyspace.has_undo() {
-            // The target has been sent the script's writes.
-            self.end_export(JobEnd::Failed("A script on the source was undone".into()), now, out);
+        if let Some(export) = &mut self.slot_export
+            && self.data.keyspace.undo_affects(UNDO_STEPS, &export.job().slots)
+        {
+            // The target may have been sent the script's writes.
+            export.restart_copy(&mut self.data.keyspace, out);
         }
         if !self.data.keyspace.undo(UNDO_STEPS) {
             return Outcome::Paused;

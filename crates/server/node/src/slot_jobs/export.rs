@@ -144,6 +144,14 @@ impl SlotExport {
         }
     }
 
+    /// Copies the slots again on a new link, whose offer makes the target discard the first copy.
+    pub(crate) fn restart_copy(&mut self, keyspace: &mut Keyspace, out: &mut Out) {
+        self.disconnect(keyspace, out);
+        if !self.is_given() {
+            self.phase = Phase::Copying;
+        }
+    }
+
     /// Schedules the next offer, and returns the problem to show meanwhile.
     ///
     /// # Errors

@@ -6,6 +6,7 @@
 use super::{Database, DbSlot, Keyspace, SnapshotTable};
 use crate::table::Edit;
 use crate::undo_log::{Before, Step, UndoLog};
+use wire::bus::SlotSet;
 
 impl Keyspace {
     /// Starts, suspends or resumes recording.
@@ -14,9 +15,13 @@ impl Keyspace {
         self.snapshot.record_undo(is_on);
     }
 
-    /// Whether the log has a change.
-    pub fn has_undo(&mut self) -> bool {
-        !self.snapshot.undo_log().steps.is_empty()
+    /// Whether one of the next `steps` changes that [`Keyspace::undo`] reverses is in these slots.
+    pub fn undo_affects(&mut self, steps: usize, slots: &SlotSet) -> bool {
+        self.snapshot.undo_log().steps.iter().rev().take(steps).any(|step| match step {
+            Step::Key { key, .. } => slots.contains(wire::slot::slot(key)),
+            Step::Flush(db_slot) => slots.contains(db_slot.slot()),
+            Step::Swap(..) => true,
+        })
     }
 
     /// Makes the recorded changes final, and returns the old values. Dropping those can be slow if
@@ -44,7 +49,7 @@ impl Keyspace {
                 Some(Step::Swap(a, b)) => self.swap(a, b, 0),
             }
         }
-        !self.has_undo()
+        self.snapshot.undo_log().steps.is_empty()
     }
 
     /// Puts back the table that was flushed last.

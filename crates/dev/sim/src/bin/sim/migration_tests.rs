@@ -1,4 +1,4 @@
-//! Key-by-key slot migration when one end is partitioned from its replica and then replaced.
+//! Slot migrations that meet a fault, such as an end that is partitioned and then replaced.
 
 use crate::deployment::{Deployment, DeploymentSpec};
 use crate::scenario::{deployment, formed};
@@ -269,6 +269,26 @@ fn a_restarted_replica_takes_over_a_slot_that_had_left_its_shard_and_returned() 
     d.crash(3);
     d.run(Span::secs(8)).expect("the invariants hold");
     assert_eq!(reply(&mut d, 0, "GET bar").as_deref(), Some("1"));
+}
+
+#[test]
+fn an_undone_script_neither_fails_an_atomic_migration_nor_reaches_its_target() {
+    let mut d = formed("deployment seed=1");
+    d.expect_ok(0, "CONFIG SET script-time-limit 2").expect("it is accepted");
+    d.expect_ok(0, "SET bar 1").expect("it is served");
+    // The source sends the slot, and waits for the target.
+    let (source, target) = (d.servers[0].host, d.servers[1].host);
+    d.world.link(source, target).latency = Span::millis(20).0;
+    let start = format!("CLUSTER MIGRATESLOTS SLOTSRANGE {SLOT} {SLOT} NODE {}", id(&d, 1));
+    d.expect_ok(0, &start).expect("it is accepted");
+    let state = |d: &mut Deployment| reply(d, 0, "CLUSTER GETSLOTMIGRATIONS").expect("a reply");
+    assert!((0..10_000).any(|_| state(&mut d).contains("replicating")), "{}", state(&mut d));
+    let endless = "redis.call('incr','bar')while(true)do(function()end)()end";
+    let stopped = reply(&mut d, 0, &format!("EVAL {endless} 1 bar")).expect("a reply");
+    assert!(stopped.contains("its writes were undone"), "{stopped}");
+    d.run(Span::secs(3)).expect("the invariants hold");
+    assert!(state(&mut d).contains("success"), "{}", state(&mut d));
+    assert_eq!(reply(&mut d, 1, "GET bar").as_deref(), Some("1"));
 }
 
 /// From now on the replica gets the replication stream, but no bus packets.
