@@ -218,6 +218,7 @@ impl Node {
         self.scripting.reset_counters();
         self.long_reads.reset_count();
         self.long_writes.reset_count();
+        self.user_pacing.reset_count();
         self.count_usage(None, out);
         self.usage.reset();
         self.sessions.unmatched_certificates = 0;

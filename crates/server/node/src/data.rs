@@ -13,6 +13,9 @@ use store::thresholds::Thresholds;
 use wire::reply::Reply;
 use wire::slot::slot;
 
+/// The percentage of time that active expiry gets under load, while it finds many expired keys.
+pub(crate) const EXPIRY_SHARE: u8 = 25;
+
 /// The keyspace with its effects and scratch buffers. Commands borrow the fields separately.
 pub(crate) struct Store {
     pub(crate) keyspace: Keyspace,

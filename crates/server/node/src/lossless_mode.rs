@@ -1,6 +1,7 @@
 //! This node's part in [lossless mode](lossless): its copy, its shard and its witness connections.
 
 mod copy;
+mod expiry_window;
 mod generation;
 mod held_replies;
 mod info;

@@ -17,6 +17,8 @@ pub(crate) struct UserPacing {
     users: BTreeMap<Vec<u8>, Pace>,
     /// The request that is running has just been taken from its queue.
     is_releasing: bool,
+    /// `throttled_requests`.
+    throttled: u64,
 }
 
 #[derive(Default)]
@@ -64,6 +66,17 @@ impl UserPacing {
     /// Queues a request that was not admitted.
     pub(crate) fn hold(&mut self, user: &[u8], request: DelayedRequest) {
         self.pace(user).waiting.push_back(request);
+        self.throttled += 1;
+    }
+
+    /// How many requests have had to wait.
+    pub(crate) fn throttled(&self) -> u64 {
+        self.throttled
+    }
+
+    /// Resets that count, for CONFIG RESETSTAT.
+    pub(crate) fn reset_count(&mut self) {
+        self.throttled = 0;
     }
 
     /// Takes a request whose time has come. It is admitted until [`UserPacing::end_release`].

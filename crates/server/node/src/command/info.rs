@@ -299,6 +299,7 @@ impl Node {
         field("stopped_scripts", &self.scripting.guard().stopped());
         field("long_reads", &self.long_reads.count());
         field("long_writes", &self.long_writes.count());
+        field("throttled_requests", &self.user_pacing.throttled());
         let [total, current] = self.memory.exceeded_millis(now);
         field("total_eviction_exceeded_time", &total);
         field("current_eviction_exceeded_time", &current);

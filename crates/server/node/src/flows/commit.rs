@@ -5,6 +5,7 @@
 //! commands, expiry, eviction and MIGRATE.
 
 use super::notifications::INVALIDATING_EVENTS;
+use crate::data::EXPIRY_SHARE;
 use crate::node::Node;
 use crate::replication_stream::Change;
 use authority::access::Operation;
@@ -94,6 +95,7 @@ impl Node {
             || self.files.is_loading()
             || self.switches.lazy_expiry_only
             || self.is_importing()
+            || self.member.held().is_some_and(|held| held.delays_expiry())
         {
             return;
         }
@@ -103,9 +105,13 @@ impl Node {
             self.data.keyspace.expire_cycle(now.wall.millis(), units, |db_slot, key, what| {
                 gone.push((db_slot.db(), key.to_vec(), what));
             });
+        let start = self.stream.end();
         for (db, key, what) in gone {
             self.record_expiry(db, &key, what);
             self.commit(db, &[], &[]);
+        }
+        if let Some(held) = self.member.held_mut() {
+            held.record_expiry(self.stream.end() - start, self.stream.end());
         }
         let spent = out.ticks().wrapping_sub(ticks);
         self.statistics.expiry.record_cycle(spent, cycle);
@@ -116,7 +122,7 @@ impl Node {
             now.wall.secs(),
         );
         if cycle.more {
-            out.more_work(25);
+            out.more_work(EXPIRY_SHARE);
         }
     }
 

@@ -3,8 +3,10 @@
 //! A reply waits behind an output barrier for the last [batch](authority::commit) that it has
 //! written or read.
 
+use super::expiry_window::ExpiryWindow;
 use super::replica_work::ReplicaWork;
 use crate::backpressure::Backpressure;
+use crate::data::EXPIRY_SHARE;
 use crate::recent_writes::RecentWrites;
 use authority::commit::Batches;
 use machine::{ConnId, Instant, Out, OutputBarrier, Span};
@@ -41,6 +43,7 @@ pub(crate) struct HeldReplies {
     resumed: Instant,
     is_stuck: bool,
     replica_work: ReplicaWork,
+    expiry: ExpiryWindow,
     pressure: Backpressure,
 }
 
@@ -60,6 +63,7 @@ impl Default for HeldReplies {
             resumed: Instant(0),
             is_stuck: false,
             replica_work: ReplicaWork::default(),
+            expiry: ExpiryWindow::default(),
             pressure: Backpressure::new(Awaited::HeldReplies, MAX_BYTES, warning),
         }
     }
@@ -77,6 +81,7 @@ impl HeldReplies {
     pub(crate) fn begin(&mut self, end: u64) {
         (self.is_on, self.end) = (true, end);
         self.replica_work = ReplicaWork::default();
+        self.expiry = ExpiryWindow::default();
         self.record_change();
     }
 
@@ -94,6 +99,16 @@ impl HeldReplies {
         let batch = self.batches.open();
         self.recent.note(None, batch);
         batch
+    }
+
+    /// Records this many bytes of deletions by active expiry, up to replication offset `end`.
+    pub(crate) fn record_expiry(&mut self, bytes: u64, end: u64) {
+        self.expiry.add(bytes, end, || self.batches.open());
+    }
+
+    /// Whether active expiry has to wait for the replicas.
+    pub(crate) fn delays_expiry(&self) -> bool {
+        self.expiry.is_waiting()
     }
 
     /// If a message that this client publishes now has to be committed, returns the batch that it
@@ -232,6 +247,9 @@ impl HeldReplies {
     pub(crate) fn release(&mut self, committed: Option<u64>, may_write: bool, out: &mut Out) {
         self.batches.release(committed, may_write);
         out.committed(self.batches.ended());
+        if self.expiry.on_commit(self.batches.ended()) {
+            out.more_work(EXPIRY_SHARE);
+        }
     }
 
     /// The in-sync replicas have applied everything up to this offset.

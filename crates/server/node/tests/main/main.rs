@@ -22,6 +22,7 @@ mod functions;
 mod long_reads;
 mod long_writes;
 mod lossless;
+mod mass_expiry;
 mod migrate;
 mod older_releases;
 mod private_addresses;

@@ -82,6 +82,7 @@ fn a_user_over_its_request_rate_waits_and_its_connections_share_the_rate() {
     d.world.run_for(Span::secs(2));
     let counts = clients.each_ref().map(|client| replies(client).len() - 1);
     assert!(counts.iter().all(|count| (95..=115).contains(count)), "{counts:?}");
+    assert!((180..=230).contains(&d.count(0, "throttled_requests")));
     d.ask_all(0, &["INCR other"; 50]);
     assert_eq!(d.ask(0, "GET other"), "50");
     set_limits(&mut d, "");
