@@ -240,10 +240,11 @@ impl Backend {
     }
 
     /// Returns the shard used for all pub/sub channels. Pool servers do not propagate messages, and
-    /// cluster nodes count only their own subscribers.
+    /// cluster nodes count only their own subscribers. A rebalancing moves a shard's lowest slots,
+    /// so the last slot stays where it is.
     pub(crate) fn pubsub_shard(&self) -> u16 {
         match self {
-            Backend::Cluster(_) => 0,
+            Backend::Cluster(_) => SLOTS as u16 - 1,
             Backend::Pool(_) => self.shards().first().copied().unwrap_or(0),
         }
     }

@@ -283,12 +283,12 @@ impl Links {
         servers.filter_map(move |lanes| self.get(lanes[lane.index()]?))
     }
 
-    /// Whether a lane other than the quick one has so many requests that dispatching as many again
-    /// would delay the other clients.
+    /// Whether a bulk or slow lane has so many requests that dispatching as many again would delay
+    /// the other clients.
     pub(crate) fn is_congested(&self, login: LoginId, lane: Lane) -> bool {
         let unanswered =
             || self.in_lane(login, lane).map(|link| link.pending().len()).sum::<usize>();
-        lane != Lane::QUICK && unanswered() > Lane::CONGESTED_FROM
+        lane > Lane::QUICK && unanswered() > Lane::CONGESTED_FROM
     }
 
     /// The lane for a request that can take long.

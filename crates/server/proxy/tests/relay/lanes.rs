@@ -15,6 +15,27 @@ fn no_client_waits_behind_the_long_request_of_another() {
 }
 
 #[test]
+fn no_read_waits_for_the_commit_of_another_client() {
+    let mut rig = Rig::deployment();
+    let [writer, reader] = [(); 2].map(|()| rig.client());
+    rig.answers(1, "SET", "");
+    assert_eq!(rig.ask(&writer, "SET a 1"), "");
+    assert_eq!(rig.ask(&reader, "GET b"), "1");
+    assert_ne!(rig.connection_of(1, "GET b"), rig.connection_of(1, "SET a 1"));
+}
+
+#[test]
+fn a_write_does_not_overtake_the_read_before_it() {
+    let mut rig = Rig::deployment();
+    let client = rig.client();
+    rig.answers(1, "GET a", "");
+    assert_eq!([rig.ask(&client, "GET a"), rig.ask(&client, "SET a 2")], ["", ""]);
+    assert_eq!(rig.heard(1, "SET"), 0);
+    rig.answers_late(1, "+late");
+    assert_eq!(rig.after(300, &client), "late; 1");
+}
+
+#[test]
 fn a_transaction_with_a_long_command_leaves_the_shared_link() {
     let mut rig = Rig::deployment();
     let client = rig.client();

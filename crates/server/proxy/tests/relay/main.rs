@@ -8,3 +8,4 @@ mod requests;
 mod retries;
 mod rig;
 mod shutdown;
+mod subscribers;

@@ -27,6 +27,7 @@ pub(crate) struct Transaction {
     /// The shard of their keys.
     shard: Option<u16>,
     writes: bool,
+    publishes: bool,
     /// It has a command that needs one of the slow lanes.
     can_take_long: bool,
     /// A command was rejected, so EXEC fails.
@@ -85,8 +86,18 @@ impl Transaction {
         self.bytes.extend_from_slice(raw);
         self.count += 1;
         self.writes |= !spec.flags.has(flag::READONLY);
+        self.publishes |= spec.id == CommandId::Publish;
         self.can_take_long |= lanes::can_take_long(spec);
         Ok(())
+    }
+
+    /// The shard on which it runs, unless it has a watched key.
+    pub(crate) fn destination(&self, backend: &Backend, generation: u32) -> u16 {
+        match self.shard {
+            Some(shard) => shard,
+            None if self.publishes => backend.pubsub_shard(),
+            None => backend.any_shard(generation),
+        }
     }
 
     pub(crate) fn can_take_long(&self) -> bool {

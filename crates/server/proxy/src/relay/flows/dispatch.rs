@@ -3,7 +3,7 @@
 use super::{Context, Relay};
 use crate::relay::clients::transaction::Transaction;
 use crate::relay::commands::{UnknownCommand, rules};
-use crate::relay::lanes::{self, Lane};
+use crate::relay::lanes::Lane;
 use crate::relay::request::{LARGE, OutgoingRequest, PendingRequest, Recipient, Request};
 use session::{admission, gate};
 use std::sync::Arc;
@@ -37,20 +37,20 @@ impl Relay {
         let client = &mut *cx.client;
         // A transaction chooses its lane at EXEC, and a tracking client has links of its own.
         let is_exempt = client.transaction.is_some() || cx.session.push.tracked.is_some();
-        let needed = if spec.is_some_and(lanes::can_take_long) && !is_exempt {
-            Lane::SLOW[0]
-        } else {
-            Lane::QUICK
-        };
+        let needed = spec.filter(|_| !is_exempt).map_or(Lane::QUICK, Lane::first_for);
         if !client.replies.is_empty() {
             return needed <= client.lane || client.is_answered();
         }
-        client.lane = if needed != Lane::QUICK {
+        let further_bytes = cx.input.len().saturating_sub(raw.len());
+        client.lane = if needed > Lane::QUICK {
             self.links.slow_lane(client.login, cx.now.mono)
-        } else if cx.input.len() >= raw.len() + Lane::PIPELINE_BYTES && !is_exempt {
+        } else if further_bytes >= Lane::PIPELINE_BYTES && !is_exempt {
             Lane::BULK
-        } else {
+        } else if further_bytes > 0 || client.logs_reads {
+            // A write may follow, and would have to wait for a change of the lane.
             Lane::QUICK
+        } else {
+            needed
         };
         true
     }

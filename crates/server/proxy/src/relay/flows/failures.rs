@@ -203,13 +203,16 @@ impl Relay {
         self.links.close(outdated.collect::<Vec<_>>(), out);
     }
 
-    /// Disconnects the subscribers whose cluster node has gone silent. They send no requests, so
-    /// nothing else would show that they miss messages.
+    /// Disconnects the subscribers whose cluster node has gone silent or has been replaced. They
+    /// send no requests, so nothing else would show that they miss messages.
     fn check_subscribers(&mut self, now: Now, out: &mut Out) {
         let subscribers = self.links.iter().filter(|(_, link)| link.subscriber().is_some());
         for id in subscribers.map(|(id, _)| id).collect::<Vec<LinkId>>() {
             let client = self.links.get(id).and_then(Link::subscriber);
-            if let Some(client) = client.filter(|client| self.is_due_to_resubscribe(*client, id)) {
+            if let Some(client) = client
+                && (self.is_away_from_publishers(client, id)
+                    || self.has_outdated_notifications(client, id))
+            {
                 out.close_after_flush(client.conn);
             }
             let Some(link) = self.links.get_mut(id) else { continue };

@@ -6,7 +6,7 @@
 use super::{Context, Relay};
 use crate::relay::clients::client::Client;
 use crate::relay::commands::rules::CROSSSLOT;
-use crate::relay::links::LinkId;
+use crate::relay::links::{Link, LinkId};
 use crate::relay::notifications;
 use crate::relay::request::{
     ClientId, OutgoingRequest, PendingRequest, Recipient, Request, RequestId,
@@ -34,7 +34,11 @@ impl Relay {
         if !backend.is_cluster() && shards.any(|other| other != shard) {
             return cx.reply_error(CROSSSLOT);
         }
-        let current = client.pubsub_links.first().and_then(|id| self.links.server(*id));
+        let first = client.pubsub_links.first().and_then(|id| self.links.get(*id));
+        let is_first_channel = self.links.logs_replies()
+            && matches!(spec.id, CommandId::Subscribe | CommandId::Psubscribe)
+            && !first.is_some_and(Link::has_channels_or_patterns);
+        let current = first.map(|link| link.server).filter(|_| !is_first_channel);
         let server = match shard {
             None if current.is_some() => current,
             _ => backend.owner(shard.unwrap_or(backend.pubsub_shard())).map(|(server, _)| server),
@@ -43,6 +47,9 @@ impl Relay {
         let Some(mut id) = self.pubsub_link(server, cx) else {
             return cx.reply_error(TOO_MANY_CLIENTS);
         };
+        if is_first_channel {
+            cx.client.pubsub_links.sort_by_key(|link| *link != id);
+        }
         let other = self.next_other_server(request, server, cx.client);
         if let Some(other) = other {
             let Some(link) = self.pubsub_link(other, cx) else {
@@ -98,9 +105,21 @@ impl Relay {
         client.notifications.as_ref()?.next_server(others)
     }
 
+    /// Whether a subscriber of a deployment has its channels on another node than the one to which
+    /// the proxies publish. The cluster bus between the two could lose messages unnoticed.
+    pub(super) fn is_away_from_publishers(&mut self, id: ClientId, link: LinkId) -> bool {
+        let is_first =
+            self.clients.get(id).is_some_and(|own| own.pubsub_links.first() == Some(&link));
+        let Some(link) = self.links.get(link).filter(|_| is_first) else { return false };
+        let backend = &self.backends[link.front];
+        self.links.logs_replies()
+            && link.has_channels_or_patterns()
+            && backend.owner(backend.pubsub_shard()).is_some_and(|(owner, _)| owner != link.server)
+    }
+
     /// Whether a client would miss notifications or get them twice, because the primaries are no
     /// longer those to which it has subscribed. That is checked only for its first `link`.
-    pub(super) fn is_due_to_resubscribe(&mut self, id: ClientId, link: LinkId) -> bool {
+    pub(super) fn has_outdated_notifications(&mut self, id: ClientId, link: LinkId) -> bool {
         let client = self.clients.get(id).filter(|own| own.pubsub_links.first() == Some(&link));
         // A request that is under way has changed only some of the connections.
         let Some(client) = client.filter(|own| own.notifications.is_some() && own.held.is_none())

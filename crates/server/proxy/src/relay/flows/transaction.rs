@@ -140,7 +140,7 @@ impl Relay {
         let (front, now) = (cx.client.front, cx.now.mono);
         let backend = &self.backends[front];
         let Some(watched) = cx.client.watched.take() else {
-            let shard = queue.shard().unwrap_or_else(|| backend.any_shard(cx.client.id.generation));
+            let shard = queue.destination(backend, cx.client.id.generation);
             cx.fence(backend, shard);
             let (outgoing, framing) = queue.finish(exec, shard);
             let pending = PendingRequest::new(Recipient::Client(cx.expect()), &outgoing, now);

@@ -446,6 +446,11 @@ impl Link {
         self.log.abandon();
     }
 
+    /// Whether it has subscribed to messages that the cluster bus carries.
+    pub(crate) fn has_channels_or_patterns(&self) -> bool {
+        self.subscriptions.as_ref().is_some_and(|own| own.has_channels_or_patterns)
+    }
+
     /// Sends a PING if this is a pub/sub connection that has been idle for `interval`. Returns
     /// since when such a PING has been unanswered.
     pub(crate) fn test_subscription(

@@ -11,6 +11,9 @@ use std::net::Ipv4Addr;
 use std::rc::Rc;
 use wire::value::Value;
 
+/// How long a cluster's proxy may take to learn of the failover that has caused a gap.
+const DISCONNECT_TIME: Span = Span::secs(2);
+
 /// The numbers on the channel `news`.
 #[derive(Default)]
 pub(super) struct News {
@@ -33,8 +36,10 @@ impl News {
 pub(super) struct NewsSubscriber {
     news: Rc<RefCell<News>>,
     is_resp3: bool,
-    /// The bus of a cluster may lose or delay a message, so only a repeated one is wrong there.
+    /// A cluster's proxy may notice a gap only afterwards, and then disconnects the subscriber.
     is_cluster: bool,
+    /// The time by which it has to do that.
+    disconnect_due: Option<u64>,
     /// The numbers on this connection, for the channel and for the pattern.
     seen: [BTreeSet<u64>; 2],
     /// The last number on this connection for the channel, and for the pattern.
@@ -54,6 +59,9 @@ impl NewsSubscriber {
 
 impl Client for NewsSubscriber {
     fn on_wake(&mut self, conn: &mut Connection<'_>) {
+        if self.disconnect_due.is_some_and(|due| conn.now > due) {
+            self.report("stays connected although it has missed a message");
+        }
         if conn.is_down() && self.news.borrow().published > 0 {
             conn.connect_to((Ipv4Addr::LOCALHOST, PROXY_PORT).into());
         } else if self.last[1].is_some() {
@@ -77,6 +85,7 @@ impl Client for NewsSubscriber {
     }
 
     fn on_disconnect(&mut self, _: &mut Connection<'_>) {
+        self.disconnect_due = None;
         if self.news.borrow().must_continue {
             self.report("is disconnected");
         }
@@ -96,6 +105,8 @@ impl Client for NewsSubscriber {
         let is_out_of_order = self.last[kind].is_some_and(|last| number != last + 1);
         if !self.seen[kind].insert(number) || is_out_of_order && !self.is_cluster {
             self.report(&format!("gets the {} {number}", kinds[kind]));
+        } else if is_out_of_order {
+            self.disconnect_due.get_or_insert(conn.now + DISCONNECT_TIME.0);
         }
         self.last[kind] = Some(number);
         if kind == 1 {
