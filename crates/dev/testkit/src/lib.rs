@@ -27,6 +27,7 @@ mod program;
 mod pty;
 mod relay;
 pub mod replication;
+pub mod sampling;
 mod script;
 pub mod sentinel;
 mod server;

@@ -1,6 +1,7 @@
 //! Makes one request of a tool fail, on its way through a [`Relay`].
 
 use super::Relay;
+use crate::sampling::failing_step;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,12 +19,12 @@ const REJECTED_REQUEST: &[u8] = b"*1\r\n$4\r\nECHO\r\n";
 pub enum Fault {
     /// The server replies with an error instead of executing the request.
     ErrorReply,
-    /// The connection closes before the server receives the request.
-    CloseBefore,
     /// The server executes the request, and the connection closes without the reply.
     CloseAfter,
     /// Neither this request nor any later one arrives, as if the tool had been killed.
     Outage,
+    /// The connection closes before the server receives the request.
+    CloseBefore,
 }
 
 impl Fault {
@@ -90,14 +91,15 @@ impl Faults {
         *self.plan() = Some(Plan { fault, is_counted, remaining: index, failed: None });
     }
 
-    /// Calls `test` for each of the counted requests in turn, until a round ends before its fault.
+    /// Calls `test` for a [sample](crate::sampling) of the counted requests in turn, until a round
+    /// ends before its fault.
     pub fn sweep(
         &self,
         fault: Fault,
         is_counted: fn(&str) -> bool,
         mut test: impl FnMut(&mut Round<'_>),
     ) {
-        for index in 0.. {
+        for index in (0..).map(|round| failing_step(round, fault as usize)) {
             let mut round = Round { faults: self, index, fault, is_counted, failed: None };
             test(&mut round);
             if round.failed.is_none() {

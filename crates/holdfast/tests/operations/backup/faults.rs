@@ -9,6 +9,7 @@ use std::fs;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc;
 use testkit::files;
+use testkit::sampling::failing_step;
 use testkit::{Fault, Faults, Outcome, Process, TestDir, holdfast_command, wait_until};
 
 /// A round with `--follow` mostly waits for segments.
@@ -19,13 +20,13 @@ const READ: [&str; 6] =
     ["GET count", "SMEMBERS set", "FCALL one 0", "GET own", "SELECT 1", "GET other"];
 
 /// Runs rounds with increasing indexes, until one returns that it has ended before its fault.
-fn sweep(round: impl Fn(&SourceAndTarget, usize) -> bool + Sync) {
+fn sweep(kind: usize, round: impl Fn(&SourceAndTarget, usize) -> bool + Sync) {
     let (next, faults) = (AtomicUsize::new(0), AtomicUsize::new(0));
     std::thread::scope(|scope| {
         for _ in 0..PARALLEL_ROUNDS {
             scope.spawn(|| {
                 let mut pair = populated();
-                while round(&pair, next.fetch_add(1, Relaxed)) {
+                while round(&pair, failing_step(next.fetch_add(1, Relaxed), kind)) {
                     faults.fetch_add(1, Relaxed);
                     pair.dir = TestDir::new();
                 }
@@ -114,7 +115,7 @@ fn each_file_fault(
     words: &[&str],
     mut round: impl FnMut(&mut dyn FnMut() -> Outcome),
 ) {
-    for index in 0.. {
+    for index in (0..).map(|round| failing_step(round, fault as usize)) {
         let mut is_injected = false;
         round(&mut || {
             let outcome = Outcome::of(fault.command(location, index, &["backup"]).args(words));
@@ -229,7 +230,7 @@ fn check_follow(pair: &SourceAndTarget, mut follower: Process) {
 #[test]
 fn each_request_of_follow_fails() {
     for fault in [Fault::ErrorReply, Fault::CloseAfter] {
-        sweep(|pair, index| {
+        sweep(fault as usize, |pair, index| {
             let faults = Faults::default();
             let relay = faults.relay(pair.source.port).expect("a relay");
             // An acknowledgement has no reply, and the polls repeat until the command is stopped.
@@ -252,7 +253,7 @@ fn each_request_of_follow_fails() {
 #[test]
 fn each_file_operation_of_follow_fails() {
     for fault in [FileFault::Error, FileFault::Kill] {
-        sweep(|pair, index| {
+        sweep(fault as usize, |pair, index| {
             let mut follower = pair.spawn(fault.command(&location(&pair.dir), index, &[]), &[]);
             run_until_saved(pair, &mut follower);
             let is_injected = follower.log().contains(INJECTED);
@@ -268,7 +269,7 @@ fn each_file_operation_of_follow_fails() {
 fn each_deletion_of_an_old_file_fails() {
     let options = ["--snapshot-every", "1s", "--keep", "1s"];
     for fault in [FileFault::DeletionError, FileFault::DeletionKill] {
-        sweep(|pair, index| {
+        sweep(fault as usize, |pair, index| {
             let mut follower =
                 pair.spawn(fault.command(&location(&pair.dir), index, &[]), &options);
             run_until_saved(pair, &mut follower);
