@@ -231,6 +231,8 @@ pub struct Resumable {
     pub is_retired: bool,
     /// The proxy has asked for the client's subscriptions and messages in frames.
     pub wants_frames: bool,
+    /// The server has been unable to serve the current request, or a command of its script.
+    pub was_unavailable: bool,
 }
 
 #[cfg(test)]

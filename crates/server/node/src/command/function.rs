@@ -42,7 +42,7 @@ impl Node {
     fn prepare_function(
         &mut self,
         id: CommandId,
-        session: &Session,
+        session: &mut Session,
         args: &[&[u8]],
         cx: &mut RequestContext<'_>,
     ) -> Result<(Callee, usize, ScriptRules), String> {

@@ -1,7 +1,7 @@
 //! Pub/sub commands: PUBLISH, SUBSCRIBE, PUBSUB and their variants.
 
 use crate::node::Node;
-use crate::request::RequestContext;
+use crate::request::{CommandRejection, RequestContext};
 use cluster::message::Message;
 use machine::{Now, Out, OutputBarrier};
 use session::{Delivery, Session, Topic};
@@ -45,7 +45,8 @@ impl Node {
                 self.note_hello(message, cx.now);
             }
         } else if let Some(error) = self.refusal_of_message(session) {
-            return Reply::new(cx.buffer, session.protocol).error(error);
+            let rejection = CommandRejection::Unavailable(error.into());
+            return Reply::new(cx.buffer, session.protocol).error(rejection.report_to(session));
         }
         let reached = if self.scripting.guard().is_running() {
             self.scripting.guard_mut().defer(Some(topic), channel, message);

@@ -16,10 +16,29 @@ use wire::resumable::{Frame, Notice, UNKNOWN_OUTCOME, is_plain_read};
 const NO_LOG: &str = "ERR Only a resumable connection to a lossless primary has a reply log";
 /// A cluster's proxy asks again after this error, here or at the next primary.
 const NOT_SERVING: &str = "CLUSTERDOWN The cluster is down";
-/// The errors of a server that is not, or not yet, able to serve as the primary.
-const FAILOVER_ERRORS: [&[u8]; 5] =
-    [b"MASTERDOWN ", b"NOREPLICAS ", b"READONLY ", b"LOADING ", b"MISCONF "];
-const EXEC_ABORTED: &[u8] = b"EXECABORT Transaction discarded because of: ";
+
+/// What has become of a request of a resumable connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    /// It has had an effect, has a reply that stands, or goes on.
+    Accepted,
+    /// Admission has rejected it, or a write of its script, before it had any effect. So the proxy
+    /// may send it again.
+    Unavailable,
+}
+
+impl Outcome {
+    #[inline]
+    fn take(session: &mut Session, has_written: bool) -> Self {
+        let resumable = session.resumable.as_mut();
+        let was_unavailable = resumable.is_some_and(|own| std::mem::take(&mut own.was_unavailable));
+        if was_unavailable && !has_written && !session.waiting.is_for(Awaited::Script) {
+            Outcome::Unavailable
+        } else {
+            Outcome::Accepted
+        }
+    }
+}
 
 /// Requests.
 impl Node {
@@ -77,8 +96,9 @@ impl Node {
             self.stream.begin_request(session.recorder().is_some() && self.role.is_primary());
         run(self, session, cx);
         let has_written = self.stream.end_request(outer);
-        let error = cx.buffer.get(start..).and_then(|reply| reply.strip_prefix(b"-"));
-        if !has_written && error.is_some_and(|error| self.is_failover_error(error, cx.now)) {
+        if Outcome::take(session, has_written) == Outcome::Unavailable
+            && self.expects_to_be_available(cx.now)
+        {
             self.discard_reply(start, cx);
             return retire(session);
         }
@@ -93,12 +113,10 @@ impl Node {
         self.clustering.is_none() && self.is_member()
     }
 
-    /// Whether a request that has got this error is likely to succeed soon, here or elsewhere.
+    /// Whether a rejected request is likely to succeed soon, here or on the next primary.
     #[cold]
-    fn is_failover_error(&self, error: &[u8], now: Now) -> bool {
-        let error = error.strip_prefix(EXEC_ABORTED).unwrap_or(error);
-        FAILOVER_ERRORS.iter().any(|code| error.starts_with(code))
-            && self.clustering.is_none()
+    fn expects_to_be_available(&self, now: Now) -> bool {
+        self.clustering.is_none()
             && self.rejects_data_commands(now)
             && self.member.get().retirements.expects_failover(now.mono)
             && !self.config.clients.standby
@@ -151,7 +169,7 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         if let Err(error) = self.run_reply_log_command(words, session, cx) {
-            Reply::new(cx.buffer, session.protocol).error(error.text());
+            Reply::new(cx.buffer, session.protocol).error(error.report_to(session));
         }
     }
 

@@ -3,7 +3,7 @@
 use super::Member;
 use crate::clustering::ClusterState;
 use crate::node::Node;
-use crate::request::{Call, RequestContext};
+use crate::request::{Call, CommandRejection, RequestContext};
 use authority::commit::migration::InSyncSet;
 use authority::mode::{Requirement, Supersession};
 use lossless::{Record, Tenure};
@@ -101,8 +101,9 @@ impl Node {
         if session.transaction.running.is_some() || self.specs[spec.id as usize].handler.is_none() {
             session.written.lossless = session.written.lossless.max(batch);
         } else {
+            let rejection = CommandRejection::Unavailable(self.lossless_error(cx.now.mono));
             self.discard_reply(start, cx);
-            Reply::new(cx.buffer, session.protocol).error(&self.lossless_error(cx.now.mono));
+            Reply::new(cx.buffer, session.protocol).error(rejection.report_to(session));
         }
     }
 }

@@ -281,7 +281,7 @@ impl Node {
         } else {
             return false;
         };
-        self.refuse(session, call, &CommandRejection::Error(error.into()), cx);
+        self.refuse(session, call, &CommandRejection::Unavailable(error.into()), cx);
         true
     }
 }

@@ -5,7 +5,7 @@ use super::RequestContext;
 use crate::clustering::RouteError;
 use crate::memory::QueueEffect;
 use crate::node::Node;
-use GateError::{AofWrite, Fixed, Lossless, Subscribed};
+use GateError::{AofWrite, Fixed, Lossless, Subscribed, Unavailable};
 use script::Flags;
 use session::{Session, gate};
 use wire::command::{Command, CommandId};
@@ -16,6 +16,8 @@ use wire::proxied::SCRIPT_NOT_RUN;
 pub(crate) enum CommandRejection {
     /// An ordinary error.
     Error(String),
+    /// This server cannot serve the request now, although another primary might.
+    Unavailable(String),
     /// A cluster redirect, or the cluster cannot serve the keys.
     Redirect(String),
     /// An ASK redirect, which waits until the replicas have the last deletion by MIGRATE.
@@ -34,8 +36,17 @@ impl From<RouteError> for CommandRejection {
 impl CommandRejection {
     /// Returns the error reply.
     pub(crate) fn text(&self) -> &str {
-        let (Self::Error(text) | Self::Redirect(text) | Self::Ask(text)) = self;
+        let (Self::Error(text) | Self::Unavailable(text) | Self::Redirect(text) | Self::Ask(text)) =
+            self;
         text
+    }
+
+    /// Returns the error reply for a session, and records there if the server is unavailable.
+    pub(crate) fn report_to(&self, session: &mut Session) -> &str {
+        if let (Self::Unavailable(_), Some(resumable)) = (self, &mut session.resumable) {
+            resumable.was_unavailable = true;
+        }
+        self.text()
     }
 
     /// The error reply for a script of a cluster's proxy, if that proxy may retry the script.
@@ -169,6 +180,8 @@ impl Node {
 pub(crate) enum GateError {
     /// Always this reply.
     Fixed(&'static str),
+    /// The same, for [`CommandRejection::Unavailable`].
+    Unavailable(&'static str),
     /// A RESP2 subscriber may not run the command, which the reply names.
     Subscribed,
     /// [`AOF_WRITE_ERROR`] and its cause.
@@ -206,28 +219,28 @@ const DIVERGED: &str =
 const GATES: [Gate; 17] = [
     (gate::SINGLE, |_| true, Fixed("ERR Command not allowed inside a transaction")),
     (gate::MEMORY, |_| true, Fixed("OOM command not allowed when used memory > 'maxmemory'.")),
-    (gate::WRITE, |reasons| reasons.misconf, Fixed(MISCONF)),
+    (gate::WRITE, |reasons| reasons.misconf, Unavailable(MISCONF)),
     (gate::WRITE, |reasons| reasons.aof_failed, AofWrite),
     // Health checks and Sentinels only send PING.
     (gate::HEALTHY, |reasons| reasons.aof_failed && !reasons.misconf, AofWrite),
-    (gate::HEALTHY, |_| true, Fixed(MISCONF)),
-    (gate::WRITE, |reasons| reasons.too_few_replicas, Fixed(NOREPLICAS)),
-    (gate::WRITE, |reasons| reasons.cut_off, Fixed(CUT_OFF)),
+    (gate::HEALTHY, |_| true, Unavailable(MISCONF)),
+    (gate::WRITE, |reasons| reasons.too_few_replicas, Unavailable(NOREPLICAS)),
+    (gate::WRITE, |reasons| reasons.cut_off, Unavailable(CUT_OFF)),
     (
         gate::WRITE,
         |reasons| reasons.readonly,
-        Fixed("READONLY You can't write against a read only replica."),
+        Unavailable("READONLY You can't write against a read only replica."),
     ),
     (gate::WRITE, |reasons| reasons.standby, Fixed(STANDBY)),
     (gate::UNSUBSCRIBED, |_| true, Subscribed),
-    (gate::FRESH, |reasons| reasons.diverged, Fixed(DIVERGED)),
+    (gate::FRESH, |reasons| reasons.diverged, Unavailable(DIVERGED)),
     (
         gate::FRESH,
         |_| true,
-        Fixed("MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."),
+        Unavailable("MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."),
     ),
-    (gate::LOADED, |_| true, Fixed(LOADING)),
-    (gate::SETTLED, |_| true, Fixed(LOADING)),
+    (gate::LOADED, |_| true, Unavailable(LOADING)),
+    (gate::SETTLED, |_| true, Unavailable(LOADING)),
     (gate::DATA, |_| true, Lossless),
     (gate::KEYSPACE, |_| true, Fixed("ERR Replica can't interact with the keyspace")),
 ];

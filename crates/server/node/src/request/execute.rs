@@ -288,7 +288,7 @@ impl Node {
         {
             // A script that fails at its first write could not be retried.
             if self.expects_replica() && may_write_by_script(spec) {
-                return Err(CommandRejection::Error(self.lossless_error(cx.now.mono)));
+                return Err(CommandRejection::Unavailable(self.lossless_error(cx.now.mono)));
             }
             if spec.id == CommandId::Exec {
                 clustering.route_transaction(session, &self.routing_context(cx.now))?;
@@ -355,18 +355,28 @@ impl Node {
         }
         let denied = self.config.admission.check(demands, session).err().map(GateError::Fixed);
         let refusal = || admit::refusal(session, self.active_gates, demands, self.reasons());
-        Err(CommandRejection::Error(match denied.or_else(refusal) {
-            None => return Ok(()),
-            Some(GateError::Fixed(admit::NOREPLICAS)) if self.expects_replica() => {
-                self.lossless_error(self.turn_began)
+        match denied.or_else(refusal) {
+            None => Ok(()),
+            Some(GateError::Unavailable(admit::NOREPLICAS)) if self.expects_replica() => {
+                Err(self.rejection(spec, GateError::Lossless))
             }
-            Some(GateError::Fixed(error)) => error.into(),
-            Some(GateError::Subscribed) => gate::subscribed(spec),
-            Some(GateError::AofWrite) => {
-                format!("{AOF_WRITE_ERROR}{}", self.files.aof().write_error().unwrap_or_default())
+            Some(error) => Err(self.rejection(spec, error)),
+        }
+    }
+
+    /// The rejection of a command by an admission check.
+    pub(super) fn rejection(&self, spec: &Command, error: GateError) -> CommandRejection {
+        use CommandRejection::{Error, Unavailable};
+        match error {
+            GateError::Fixed(text) => Error(text.into()),
+            GateError::Subscribed => Error(gate::subscribed(spec)),
+            GateError::Unavailable(text) => Unavailable(text.into()),
+            GateError::AofWrite => {
+                let why = self.files.aof().write_error().unwrap_or_default();
+                Unavailable(format!("{AOF_WRITE_ERROR}{why}"))
             }
-            Some(GateError::Lossless) => self.lossless_error(self.turn_began),
-        }))
+            GateError::Lossless => Unavailable(self.lossless_error(self.turn_began)),
+        }
     }
 
     /// Sends the error for a rejected request, and aborts its transaction.
@@ -382,11 +392,11 @@ impl Node {
         let spec = counted_command(call);
         let start = cx.buffer.len();
         let mut reply = Reply::new(cx.buffer, session.protocol);
-        let error = refused.text();
+        let error = refused.report_to(session);
         if spec.is_some_and(|spec| spec.id == CommandId::Exec) {
             self.end_transaction(session);
             match refused {
-                CommandRejection::Error(_) => {
+                CommandRejection::Error(_) | CommandRejection::Unavailable(_) => {
                     let why = error.strip_prefix("ERR ").unwrap_or(error);
                     let text = format!("EXECABORT Transaction discarded because of: {why}");
                     reply.error(&text);
@@ -563,10 +573,10 @@ impl Node {
             .write_error()
             .filter(|_| batch > aof.released_batch() && self.data.block.is_none())
         {
-            Some(why) => {
-                let error = format!("{AOF_WRITE_ERROR}{why}");
+            Some(_) => {
+                let rejection = self.rejection(spec, GateError::AofWrite);
                 self.discard_reply(start, cx);
-                Reply::new(cx.buffer, session.protocol).error(&error);
+                Reply::new(cx.buffer, session.protocol).error(rejection.report_to(session));
             }
             None => session.written.batch = session.written.batch.max(batch),
         }

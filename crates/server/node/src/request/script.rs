@@ -95,7 +95,7 @@ impl Node {
         &mut self,
         flags: Flags,
         read_only: bool,
-        session: &Session,
+        session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) -> Result<ScriptRules, String> {
         let short = self.active_gates & gate::MEMORY != 0 && !self.ensure_memory(session, cx);
@@ -108,7 +108,7 @@ impl Node {
             demands &= !gate::MEMORY;
         }
         let passed = self.check_gates(command::get(CommandId::Eval), session, demands);
-        passed.map_err(|refused| refused.text().to_owned())?;
+        passed.map_err(|refused| refused.report_to(session).to_owned())?;
         if !flags.declared {
             return Ok(ScriptRules { read_only, oom: short, one_slot: false });
         }

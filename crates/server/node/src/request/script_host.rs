@@ -1,6 +1,6 @@
 //! The server side of `redis.call`: admits and runs the commands of a script.
 
-use super::admit::{self, GateError};
+use super::admit;
 use super::{Call, RequestContext};
 use crate::clustering::{RouteError, common_slot};
 use crate::memory::QueueEffect;
@@ -77,14 +77,8 @@ impl<'c> ScriptHost<'c> {
             let reasons = self.node.reasons();
             let demands = demands & gate::WRITE;
             let closed = self.node.active_gates;
-            match admit::refusal(self.session, closed, demands, reasons) {
-                Some(GateError::Fixed(why)) => return Err(why.into()),
-                // No other error belongs to the check for writes.
-                Some(_) => {
-                    let why = self.node.files.aof().write_error().unwrap_or_default();
-                    return Err(format!("{}{why}", admit::AOF_WRITE_ERROR));
-                }
-                None => {}
+            if let Some(error) = admit::refusal(self.session, closed, demands, reasons) {
+                return Err(self.node.rejection(spec, error).report_to(self.session).into());
             }
         }
         if self.run.rules.oom
