@@ -32,7 +32,7 @@ enum Task {
     /// Lint the shell and Python scripts, and check the types of the Python ones
     Scripts,
     /// Run all checks that a change must pass, stopping at the first failure
-    Test,
+    Test(test::Options),
     /// Check crate dependencies, size limits, banned code and documentation links
     Tidy(tidy::Options),
 }
@@ -43,7 +43,7 @@ fn main() -> ExitCode {
         Task::Conformance(options) => conformance::run(&options),
         Task::Docs => docs::run(),
         Task::Scripts => scripts::run(),
-        Task::Test => test::run(),
+        Task::Test(options) => test::run(&options),
         Task::Tidy(options) => tidy::run(&options),
     };
     match result {

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use testkit::simulations::{MODES, Mode};
-use testkit::tree;
+use testkit::{sampling, tree};
 
 /// The error of a step that was cancelled because another failed.
 const CANCELLED: &str = "cancelled because another step failed";
@@ -29,6 +29,18 @@ const SECURED_RUNBOOKS: &str = "rolling_restart::cluster rolling_restart::sentin
 /// the loss of a cluster primary that is a witness, and the loss of all copies.
 const LOSSLESS_RUNBOOKS: &str =
     "backup_restore::sentinel replace_node::cluster cache_restart::standalone";
+
+/// How many times as many fixed seeds an exhaustive run has.
+const EXHAUSTIVE_SEED_FACTOR: u32 = 5;
+
+/// The options of `cargo xtask test`.
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// Inject every kind of fault at every step of a tool, and run more simulator seeds. That
+    /// takes about twice as long
+    #[arg(long)]
+    exhaustive: bool,
+}
 
 struct Step {
     name: &'static str,
@@ -70,14 +82,17 @@ impl Step {
 }
 
 /// Runs all steps; the first that fails ends the run.
-pub(crate) fn run() -> Result<()> {
+pub(crate) fn run(options: &Options) -> Result<()> {
     prerequisites::check()?;
     let output = tree::target_dir().join("simulation.txt");
     let file = File::create(&output).with_context(|| output.display().to_string())?;
     let mut steps = checks_and_build()?;
     let preparations = steps.len();
     steps.extend(tests()?);
-    let mut simulations = simulations(&file)?;
+    if options.exhaustive {
+        steps = steps.into_iter().map(|step| step.env(sampling::EXHAUSTIVE, "yes")).collect();
+    }
+    let mut simulations = simulations(options, &file)?;
     let names: Vec<&str> = steps.iter().map(|step| step.name).collect();
     println!("steps: {}; simulations run concurrently after the build", names.join(", "));
     let start = Instant::now();
@@ -116,7 +131,7 @@ fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
 
 /// The simulation steps. They use virtual time, so they run at the lowest priority and do not
 /// disturb tests of real servers.
-fn simulations(output: &File) -> Result<Vec<Step>> {
+fn simulations(options: &Options, output: &File) -> Result<Vec<Step>> {
     let step = |name, arguments: &str| {
         let mut step = Step::new(name, 30, "nice", "-n 19");
         step.command.arg(built("sim")).args(arguments.split_whitespace());
@@ -124,9 +139,15 @@ fn simulations(output: &File) -> Result<Vec<Step>> {
         Ok(step)
     };
     // The same seeds each time: `cargo systest simulation/new-seeds` looks for others.
-    let fixed_seeds =
-        |&(name, mode, count, _): &Mode| step(name, &format!("{mode} --seed 1 --count {count}"));
-    MODES.iter().map(fixed_seeds).chain([step("seeds that once failed", "--regressions")]).collect()
+    let factor = if options.exhaustive { EXHAUSTIVE_SEED_FACTOR } else { 1 };
+    let fixed_seeds = |&(name, mode, count, _): &Mode| {
+        step(name, &format!("{mode} --seed 1 --count {}", count * factor))
+    };
+    // Some seeds of these two modes are the test of a rule.
+    let replayed: &[&str] =
+        if options.exhaustive { &[""] } else { &["--exactly-once-cluster", "--sick-hosts"] };
+    let replay = |mode: &&str| step("seeds that once failed", &format!("--regressions {mode}"));
+    MODES.iter().map(fixed_seeds).chain(replayed.iter().map(replay)).collect()
 }
 
 /// A program that an earlier step has built.

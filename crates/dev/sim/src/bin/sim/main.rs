@@ -47,7 +47,7 @@ fn main() -> ExitCode {
                 gossip_cost::run(options.crowd, options.virtual_secs).is_ok()
             }
             None if options.zones > 0 => report(zone_loss::run(options.zones)),
-            None if options.regressions => regressions::run(options.threads),
+            None if options.regressions => regressions::run(&options),
             None => runner::run(&options),
         },
         Ok(None) => {

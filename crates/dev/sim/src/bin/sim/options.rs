@@ -27,7 +27,7 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
                    linearizability; combines with the options from --outages to --sentinels
   --mixed          different settings per node, reused addresses, restarts on full disks and WAIT;
                    combines with all but --outages
-  --regressions    replay every seed that has failed before
+  --regressions    replay every seed that has failed before, or those of the given mode
   --transcript     print what happened, with virtual times
   --keep-going     do not stop at a seed that fails
   --marks          print the first seed that reaches each rare path of the control plane

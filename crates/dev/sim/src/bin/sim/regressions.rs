@@ -12,10 +12,12 @@ use std::sync::Mutex;
 
 const LIST: &str = include_str!("../../../regressions.txt");
 
-/// Runs every listed seed on so many threads, and returns whether all have passed.
-pub(crate) fn run(threads: u64) -> bool {
+/// Runs the listed seeds of the selected mode, or all. Returns whether they have passed.
+pub(crate) fn run(options: &Options) -> bool {
     runner::report_seed_of_panic();
-    let listed = listed();
+    let runs_all = options.variant == Variant::default();
+    let mut listed = listed();
+    listed.retain(|run| runs_all || run.variant == options.variant);
     let (remaining, passed) = (Mutex::new(listed.iter()), Mutex::new(Vec::new()));
     let next = || lock(&remaining).next();
     let work = || {
@@ -27,14 +29,17 @@ pub(crate) fn run(threads: u64) -> bool {
         }
     };
     std::thread::scope(|scope| {
-        for _ in 0..threads {
+        for _ in 0..options.threads {
             scope.spawn(work);
         }
     });
     let passed = lock(&passed);
     println!("{} of {} seeds that once failed have passed", passed.len(), listed.len());
-    let idle = idle_mode(&passed).inspect(|mode| println!("FAILED: little happened with {mode}"));
-    passed.len() == listed.len() && idle.is_none()
+    if let Some(mode) = idle_mode(&passed).filter(|_| runs_all) {
+        println!("FAILED: little happened with {mode}");
+        return false;
+    }
+    passed.len() == listed.len() && !listed.is_empty()
 }
 
 fn listed() -> Vec<Options> {
