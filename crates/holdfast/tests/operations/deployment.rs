@@ -2,6 +2,7 @@
 
 mod backup;
 mod bad_disks;
+mod client_libraries;
 mod cluster_bus;
 mod declarations;
 mod defaults;

@@ -32,6 +32,8 @@ pub(crate) const INVALIDATE_ALL: &[u8] = b">2\r\n$10\r\ninvalidate\r\n_\r\n";
 enum Change {
     /// It changes the settings.
     Setup(CommandId, Vec<u8>),
+    /// CLIENT CACHING, which applies to the next command or transaction.
+    Caching,
     Multi,
     Exec,
     Discard,
@@ -65,7 +67,9 @@ pub(crate) struct ClientState {
     /// How many repeated commands the new server has yet to answer.
     repeating: usize,
     in_transaction: bool,
-    /// The number of the open transaction's MULTI, and whether a request has failed since.
+    /// The number of the last CLIENT CACHING.
+    caching: Option<u64>,
+    /// The number of the open transaction's MULTI, or of a CLIENT CACHING just before it.
     multi: u64,
     has_failed_in_transaction: bool,
     last_command: Option<&'static Command>,
@@ -216,7 +220,11 @@ impl ClientState {
     /// The last request that no new server has to be sent.
     #[inline]
     pub(crate) fn settled(&self) -> u64 {
-        if self.in_transaction { self.multi - 1 } else { self.answered }
+        if self.in_transaction {
+            self.multi - 1
+        } else {
+            self.answered - u64::from(self.caching == Some(self.answered))
+        }
     }
 
     /// The command of the last complete request, if it is a known one.
@@ -319,9 +327,12 @@ impl ClientState {
         request: &[u8],
         command: Option<&'static Command>,
     ) -> Result<(), Disconnect> {
-        (self.sent, self.last_command) = (self.sent + 1, command);
+        let follows_caching =
+            self.last_command.is_some_and(|last| last.id == CommandId::ClientCaching);
+        self.sent += 1;
+        self.last_command = command;
         let id = command.map(|command| command.id);
-        if command.is_some_and(|command| command.flags.has(flag::BLOCKING)) {
+        if !self.has_blocked && command.is_some_and(|command| is_blocking(command, request)) {
             self.has_blocked = true;
         }
         if command.is_some_and(is_blocking_pop) {
@@ -333,6 +344,8 @@ impl ClientState {
             return Err(Disconnect);
         }
         let change = match command {
+            // CLIENT CACHING outlasts these, so it would have to be sent again much later.
+            Some(command) if follows_caching && is_client_command(command) => Some(Change::Pin),
             Some(_) if self.is_in_replica_set && id == Some(CommandId::ScriptLoad) => None,
             Some(command) if self.is_subscriber() && is_subscription(command) => {
                 Some(Change::Subscription)
@@ -428,14 +441,19 @@ impl ClientState {
             Change::Exec if self.in_transaction => self.end_transaction(),
             Change::Stay => self.must_stay = true,
             _ if self.has_failed => {}
-            Change::Multi => (self.in_transaction, self.multi) = (true, self.answered),
+            Change::Caching if !self.in_transaction => self.caching = Some(self.answered),
+            Change::Multi => {
+                let caching = self.caching.filter(|number| number + 1 == self.answered);
+                self.in_transaction = true;
+                self.multi = caching.unwrap_or(self.answered);
+            }
             Change::Exec | Change::Discard => self.end_transaction(),
             Change::Watch => self.is_watching = true,
             Change::Unwatch => self.is_watching &= self.in_transaction,
             Change::Setup(CommandId::Reset, request) => self.reset(&request),
             Change::Setup(id, request) if !self.in_transaction => self.apply(id, &request),
             Change::Subscription if !self.in_transaction => {}
-            Change::Setup(..) | Change::Subscription | Change::Pin => self.pin(),
+            Change::Setup(..) | Change::Subscription | Change::Caching | Change::Pin => self.pin(),
         }
     }
 
@@ -472,6 +490,18 @@ impl ClientState {
 
 fn is_error(reply: &[u8]) -> bool {
     matches!(reply[0], b'-' | b'!')
+}
+
+fn is_client_command(command: &Command) -> bool {
+    command.parent.unwrap_or(command.id) == CommandId::Client
+}
+
+/// XREAD and XREADGROUP block only with the option BLOCK.
+#[inline]
+fn is_blocking(command: &Command, request: &[u8]) -> bool {
+    let is_stream_read = matches!(command.id, CommandId::Xread | CommandId::Xreadgroup);
+    command.flags.has(flag::BLOCKING)
+        && (!is_stream_read || words(request).any(|word| word.eq_ignore_ascii_case(b"block")))
 }
 
 /// The words of a request, if it is complete.
@@ -512,6 +542,7 @@ fn change_of(command: &Command, request: &[u8]) -> Option<Change> {
         | ClientNoTouch | Readonly | Readwrite | ScriptLoad | HimportPrepare | HimportDiscard
         | HimportDiscardall | ClientTracking | Reset => setup(),
         Client if Notifications::parse(&Vec::from_iter(words(request))).is_some() => setup(),
+        ClientCaching => Change::Caching,
         Multi => Change::Multi,
         Exec => Change::Exec,
         Discard => Change::Discard,
@@ -586,6 +617,34 @@ mod tests {
             for piece in [1, 7, usize::MAX] {
                 assert_eq!(after(steps, piece).can_move(), can_move, "{steps:.60}, {piece}");
             }
+        }
+    }
+
+    #[test]
+    fn client_caching_is_sent_again_with_the_command_that_it_applies_to() {
+        let caching = "GET a=_;, CLIENT CACHING YES=+OK;";
+        for (steps, settled) in [
+            ("GET k", 1),
+            ("GET k=_;", 3),
+            ("MULTI=+OK;, GET k=+QUEUED;", 1),
+            ("MULTI=+OK;, GET k=+QUEUED;, EXEC=*1;_;", 5),
+            ("GET k=_;, MULTI=+OK;", 3),
+        ] {
+            let state = after(&format!("{caching}, {steps}"), usize::MAX);
+            assert_eq!((state.settled(), state.is_pinned()), (settled, false), "{steps}");
+        }
+        assert!(after(&format!("{caching}, CLIENT GETNAME=_;"), usize::MAX).is_pinned());
+    }
+
+    #[test]
+    fn only_a_client_that_can_be_unblocked_needs_its_id() {
+        for (read, can_resume) in [
+            ("XREAD STREAMS s 0", true),
+            ("XREAD block 1 STREAMS s 0", false),
+            ("BLPOP l 1", false),
+        ] {
+            let state = after(&format!("CLIENT ID=:1;, {read}=*-1;"), usize::MAX);
+            assert_eq!(state.can_resume(), can_resume, "{read}");
         }
     }
 

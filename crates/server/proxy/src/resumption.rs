@@ -243,7 +243,7 @@ impl Resumption {
             }
             _ if !self.needs_log(kind, is_reading) => {}
             Kind::Write if may_wait => return Admission::Wait,
-            _ if state.awaits_replies() || state.is_in_transaction() => {}
+            _ if state.awaits_replies() || state.settled() < state.answered() => {}
             _ => {
                 self.open_log(false, to_server);
                 return Admission::Wait;

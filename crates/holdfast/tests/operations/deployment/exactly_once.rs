@@ -380,6 +380,7 @@ fn stackexchange_redis_continues_but_the_target_of_invalidations_does_not() {
         "CLUSTER NODES",
     ]);
     interactive.lines(&["GET __Booksleeve_TieBreak", "ECHO tracer", "SET k v"]);
+    interactive.line("XREAD STREAMS events 0");
     subscriber.line("SUBSCRIBE __Booksleeve_MasterChanged");
     target.line("HELLO 3");
     let old_id = target.integer("CLIENT ID");

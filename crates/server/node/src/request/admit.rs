@@ -237,7 +237,9 @@ const GATES: [Gate; 17] = [
     (
         gate::FRESH,
         |_| true,
-        Unavailable("MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."),
+        Unavailable(
+            "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+        ),
     ),
     (gate::LOADED, |_| true, Unavailable(LOADING)),
     (gate::SETTLED, |_| true, Unavailable(LOADING)),

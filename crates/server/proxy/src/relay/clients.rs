@@ -203,6 +203,16 @@ impl Clients {
         }
     }
 
+    /// Makes a subscriber that may have missed messages reconnect. In RESP3 it may also have writes
+    /// in flight, and gets their replies first, unless one of its requests may block.
+    pub(crate) fn disconnect_subscriber(&mut self, conn: ConnId, out: &mut Out) {
+        if self.at(conn).is_some_and(|client| client.is_blocked || client.dedicated.is_some()) {
+            out.close_after_flush(conn);
+        } else {
+            self.close_when_answered(conn, out);
+        }
+    }
+
     /// Resumes reading from a client whose output buffer has drained.
     pub(crate) fn drained(&mut self, conn: ConnId, out: &mut Out) {
         if self.at(conn).is_some_and(|client| std::mem::take(&mut client.is_full)) {

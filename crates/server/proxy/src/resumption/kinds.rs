@@ -52,6 +52,8 @@ impl Kind {
                 Kind::Write
             }
             Id::Multi | Id::Exec | Id::Eval | Id::Evalsha | Id::Fcall => Kind::Write,
+            // Like MULTI, it belongs to the requests after it, so the log has to be opened first.
+            Id::ClientCaching => Kind::Write,
             Id::Auth | Id::Hello | Id::Reset => Kind::Login,
             // `Client` is an unknown subcommand, such as one that a library tries when it connects.
             Id::Asking

@@ -44,3 +44,17 @@ fn a_subscriber_is_disconnected_when_the_messages_go_to_another_node() {
     rig.after(11_000, &subscriber);
     assert_eq!([&subscriber, &of_shard].map(|client| client.borrow().connections), [2, 1]);
 }
+
+#[test]
+fn a_subscriber_gets_the_reply_to_its_write_before_it_is_disconnected() {
+    let mut rig = deployment();
+    let client = rig.client();
+    rig.answers(1, "SET", "");
+    rig.ask(&client, "HELLO 3");
+    assert_eq!(rig.ask(&client, "SUBSCRIBE a; SET a 1"), "subscribe a 1");
+    rig.world.kill(rig.servers[1]);
+    assert_eq!(rig.after(100, &client), "");
+    rig.answers_late(1, "+late");
+    assert_eq!(rig.after(2000, &client), "late");
+    assert_eq!(client.borrow().connections, 2);
+}

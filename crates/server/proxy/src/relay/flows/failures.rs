@@ -73,8 +73,9 @@ impl Relay {
             if link.subscriber().is_some() && !link.was_ready() {
                 return self.defer_held(owner.conn, now, out);
             }
-            if link.subscriber().is_some() || link.is_half_closing() {
-                // A subscriber may have missed messages, so it must reconnect and resubscribe.
+            if link.subscriber().is_some() {
+                return self.clients.disconnect_subscriber(owner.conn, out);
+            } else if link.is_half_closing() {
                 return out.close_after_flush(owner.conn);
             }
         }
@@ -213,7 +214,7 @@ impl Relay {
                 && (self.is_away_from_publishers(client, id)
                     || self.has_outdated_notifications(client, id))
             {
-                out.close_after_flush(client.conn);
+                self.clients.disconnect_subscriber(client.conn, out);
             }
             let Some(link) = self.links.get_mut(id) else { continue };
             let Some(is_primary) = self.backends[link.front].is_primary(link.server) else {
