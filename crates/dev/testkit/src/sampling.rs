@@ -1,15 +1,20 @@
-//! Chooses the steps of a tool at which a test injects a fault.
+//! Chooses the cases of a test that starts processes for each case, such as a fault at each step of
+//! a tool.
 //!
-//! Every step takes a round with new processes, so by default each kind of fault gets every third
-//! step. Three kinds together then cover all steps.
+//! By default, each kind of fault gets every third step. Three kinds together cover all steps.
 
-/// If this environment variable is set, each kind of fault gets every step.
+/// If this environment variable is set, the tests run all cases.
 pub const EXHAUSTIVE: &str = "HOLDFAST_TEST_EXHAUSTIVE";
 const STRIDE: usize = 3;
 
 /// The step that fails in a round. `kind` numbers the kinds of fault.
 pub fn failing_step(round: usize, kind: usize) -> usize {
     if std::env::var_os(EXHAUSTIVE).is_some() { round } else { sampled_step(round, kind) }
+}
+
+/// The cases that run, of those that are numbered below `count`.
+pub fn cases(count: usize, kind: usize) -> impl Iterator<Item = usize> {
+    (0..).map(move |round| failing_step(round, kind)).take_while(move |case| *case < count)
 }
 
 /// Every kind begins with the first step, which even the shortest run has.

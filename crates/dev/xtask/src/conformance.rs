@@ -24,6 +24,9 @@ pub(crate) struct Options {
     /// Only the files that `cargo xtask test` runs
     #[arg(long, conflicts_with = "files")]
     fast: bool,
+    /// Also the files that `cargo xtask test --exhaustive` adds
+    #[arg(long, requires = "fast")]
+    heavy: bool,
     /// Number of files to run in parallel
     #[arg(long, short, default_value_t = 1)]
     jobs: usize,
@@ -60,8 +63,6 @@ const FAST: &[&str] = &[
     "unit/type/list",
     "unit/bitops",
     "unit/bitfield",
-    "unit/hyperloglog",
-    "unit/geo",
     "unit/sort",
     "unit/other",
     "unit/scan",
@@ -92,7 +93,6 @@ const FAST: &[&str] = &[
     "unit/type/stream-cgroups",
     "integration/replication-2",
     "integration/replication-3",
-    "integration/replication-4",
     "integration/psync2-pingoff",
     "integration/psync2-reg",
     "integration/psync2-master-restart",
@@ -104,26 +104,18 @@ const FAST: &[&str] = &[
     "integration/convert-zipmap-hash-on-load",
     "integration/convert-ziplist-hash-on-load",
     "integration/convert-ziplist-zset-on-load",
-    "unit/aofrw",
     "unit/cluster/links",
     "unit/cluster/announced-endpoints",
     "cluster/00-base",
     "cluster/01-faildet",
     "cluster/02-failover",
-    "cluster/05-slave-selection",
-    "cluster/06-slave-stop-cond",
-    "cluster/08-update-msg",
     "cluster/09-pubsub",
-    "cluster/11-manual-takeover",
-    "cluster/13-no-failover-option",
     "cluster/16-transactions-on-replica",
     "cluster/18-info",
     "cluster/19-cluster-nodes-slots",
     "cluster/23-multiple-slot-operations",
     "cluster/25-pubsubshard-slot-migration",
     "cluster/26-pubsubshard",
-    "cluster/27-endpoints",
-    "cluster/29-slot-migration-response",
     "sentinel/00-base",
     "sentinel/01-conf-update",
     "sentinel/02-slaves-reconf",
@@ -138,6 +130,21 @@ const FAST: &[&str] = &[
     "sentinel/12-master-reboot",
     "sentinel/13-info-command",
 ];
+/// The further files of `cargo xtask test --exhaustive`, which need the most CPU time.
+const HEAVY: &[&str] = &[
+    "unit/hyperloglog",
+    "unit/geo",
+    "unit/aofrw",
+    "integration/replication-4",
+    "cluster/05-slave-selection",
+    "cluster/06-slave-stop-cond",
+    "cluster/08-update-msg",
+    "cluster/11-manual-takeover",
+    "cluster/13-no-failover-option",
+    "cluster/27-endpoints",
+    "cluster/29-slot-migration-response",
+];
+
 /// Files that run for minutes, use random seeds or assert durations. Valkey's cover ACL, hash field
 /// expiry, WAITAOF and consumer groups, which are new or have changed since Redis 7.0.
 const SLOW: &[&str] = &[
@@ -177,8 +184,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let named: Vec<&str> = options.files.iter().map(String::as_str).collect();
     let files = match (named.is_empty(), options.fast) {
         (false, _) => named,
+        (true, true) if options.heavy => [FAST, HEAVY].concat(),
         (true, true) => FAST.to_vec(),
-        (true, false) => [FAST, SLOW].concat(),
+        (true, false) => [FAST, HEAVY, SLOW].concat(),
     };
     let files = Mutex::new(files.into_iter());
     let exceptions = Exceptions::read()?;

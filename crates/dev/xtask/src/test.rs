@@ -36,8 +36,8 @@ const EXHAUSTIVE_SEED_FACTOR: u32 = 5;
 /// The options of `cargo xtask test`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Inject every kind of fault at every step of a tool, and run more simulator seeds. That
-    /// takes about twice as long
+    /// Run all cases of the tests that take a sample, more simulator seeds, and more of Redis's
+    /// test suite. That takes more than twice as long
     #[arg(long)]
     exhaustive: bool,
 }
@@ -88,7 +88,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let file = File::create(&output).with_context(|| output.display().to_string())?;
     let mut steps = checks_and_build()?;
     let preparations = steps.len();
-    steps.extend(tests()?);
+    steps.extend(tests(options)?);
     if options.exhaustive {
         steps = steps.into_iter().map(|step| step.env(sampling::EXHAUSTIVE, "yes")).collect();
     }
@@ -174,17 +174,20 @@ fn checks_and_build() -> Result<Vec<Step>> {
         Step::cargo("rustdoc", 20, "doc --no-deps --workspace --document-private-items")
             .env("RUSTDOCFLAGS", "-D warnings"),
         Step::cargo("build", 30, "build --workspace --bin=sim --tests --test *"),
+        Step::cargo("build the scenarios", 30, "test --workspace --bin sim --no-run"),
     ])
 }
 
-fn tests() -> Result<Vec<Step>> {
+fn tests(options: &Options) -> Result<Vec<Step>> {
     const RUNBOOKS: &str = "test --workspace --test runbooks";
     let xtask = std::env::current_exe()?;
     let mut conformance = Step::new("conformance", 30, xtask, "conformance --fast --jobs 4");
     conformance.command.arg("--ours").arg(built("holdfast"));
+    conformance.command.args(options.exhaustive.then_some("--heavy"));
     Ok(vec![
         // Cargo stops at the first target that fails, so the log ends with the failure's output.
         Step::cargo("cargo test", 30, "test --workspace"),
+        Step::cargo("scenarios", 30, "test --workspace --bin sim"),
         Step::cargo("operations", 30, "test --workspace --test operations"),
         Step::cargo("peers", 30, "test --workspace --test peers -- --skip browser::"),
         // Beside the other tests, Chromium gets too little CPU time.

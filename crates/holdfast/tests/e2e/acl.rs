@@ -1,18 +1,11 @@
 //! ACL on one server: changes in mid-connection, the files, and the secrecy of passwords.
 
+use crate::support::acl::log_in;
 use std::fs;
 use testkit::client::{Client, requests, show};
 use testkit::{Program, Server, ServerOptions, TestDir};
 
 pub(crate) const KEY_DENIED: &str = "-NOPERM No permissions to access a key";
-
-/// A client of this port that has authenticated with the password `pw`.
-#[track_caller]
-pub(crate) fn log_in(port: u16, user: &str) -> Client {
-    let mut client = Client::connect(port);
-    assert_eq!(client.line(&format!("AUTH {user} pw")), "+OK");
-    client
-}
 
 /// A server with the user `app`, and an unrestricted client.
 fn with_app(rules: &str) -> (Server, Client) {

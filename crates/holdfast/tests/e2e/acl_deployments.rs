@@ -1,6 +1,6 @@
 //! Replication, recovery and failover with the minimal users that Redis documents.
 
-use crate::acl::log_in;
+use crate::support::acl::log_in;
 use crate::support::cluster::LONG_NODE_TIMEOUT_MS;
 use crate::support::sentinel::wait_until_ready;
 use std::fs;

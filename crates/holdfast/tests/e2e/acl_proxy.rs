@@ -1,20 +1,11 @@
 //! A client of a proxy port has the permissions that its user has on the servers.
 
-mod random_users;
-
-use crate::acl::{KEY_DENIED, log_in};
+use crate::acl::KEY_DENIED;
+use crate::support::acl::{cluster_node, log_in};
 use crate::support::proxy::{pool_config, proxy, start_pool};
 use crate::support::sentinel::monitor;
 use testkit::client::Client;
 use testkit::{Server, ports, until, wait_for_port};
-
-/// A cluster of one node with these arguments, and an unrestricted client.
-pub(crate) fn cluster_node(arguments: &[&str]) -> (Server, Client) {
-    let node = Server::with(&[&["--cluster-enabled", "yes"], arguments].concat());
-    let mut admin = node.client();
-    admin.ok("CLUSTER ADDSLOTSRANGE 0 16383");
-    (node, admin)
-}
 
 /// Creates, restricts and deletes users while their clients are connected to `port`.
 fn assert_enforced(port: u16, admin: &mut Client) {

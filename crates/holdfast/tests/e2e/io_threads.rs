@@ -1,6 +1,6 @@
 //! `io-threads`: clients see no difference, also while the number changes under load.
 
-use crate::acl_proxy::cluster_node;
+use crate::support::acl::cluster_node;
 use crate::support::proxy::proxy;
 use crate::support::replication::{Stop, replicate_from};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};

@@ -1,7 +1,7 @@
 //! The proxy with long pipelines, large values and clients that do not read.
 
-use crate::acl_proxy::cluster_node;
 use crate::proxy::pool_of;
+use crate::support::acl::cluster_node;
 use crate::support::proxy::proxy;
 use testkit::client::{Client, request, requests};
 use testkit::{Server, ports, wait_until};

@@ -63,7 +63,7 @@ fn complete_files_are_valid() {
 #[test]
 fn truncation_is_reported_at_the_same_offset() {
     let file = small();
-    for length in 1..file.len() {
+    for length in testkit::sampling::cases(file.len(), 0).skip(1) {
         every_way(&file[..length]);
     }
     let dump = saved(Program::Redis, "");
@@ -79,8 +79,8 @@ fn truncation_is_reported_at_the_same_offset() {
 #[test]
 fn corruption_is_reported_at_the_same_offset() {
     let file = small();
-    for place in 0..file.len() {
-        for byte in [b'1', b'\n', 0xE9] {
+    for (kind, byte) in [b'1', b'\n', 0xE9].into_iter().enumerate() {
+        for place in testkit::sampling::cases(file.len(), kind) {
             let mut damaged = file.clone();
             damaged[place] = byte;
             both(&[("a.aof", damaged)], &["--fix", "a.aof"], "Y");

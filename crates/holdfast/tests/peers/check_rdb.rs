@@ -87,7 +87,7 @@ fn complete_files_are_valid() {
 #[test]
 fn truncation_is_reported_at_the_same_offset() {
     let bytes = saved(Program::Redis, STREAM);
-    for length in 0..bytes.len() {
+    for length in testkit::sampling::cases(bytes.len(), 0) {
         let [theirs, ours] = check_bytes(&bytes[..length]).map(|(status, mut lines)| {
             // Redis has a separate message for each part of a stream that may be missing.
             let stream = lines.iter().any(|line| line.contains("(stream-v2)"));

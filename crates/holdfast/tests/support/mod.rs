@@ -1,5 +1,7 @@
 //! Fixtures that the tests with and without other programs share.
 
+#[allow(dead_code, reason = "the peer tests log in with client libraries")]
+pub(crate) mod acl;
 pub(crate) mod admin;
 pub(crate) mod aof;
 pub(crate) mod aof_replay;

@@ -122,7 +122,8 @@ fn verdicts_equal_those_of_redis_in_both_roles() {
     let (chains, mut accepted, mut differences) = (chains(), 0, Vec::new());
     let shared = Files::make("root good; key top; key mid; key leaf");
     let start = format!("cp {}* .; {DEFAULTS}", shared.path(""));
-    for (variant, layout) in &chains {
+    let checked = Vec::from_iter(testkit::sampling::cases(chains.len(), 0).map(|at| &chains[at]));
+    for (variant, layout) in &checked {
         let files = Files::make(&format!("{start}\n{variant}\n{SCRIPT}\n{layout}"));
         let (ca_cert_file, auth_clients) = (String::new(), ClientAuth::No);
         let leaf = TlsSettings { ca_cert_file, auth_clients, ..files.settings("leaf") };
@@ -139,7 +140,9 @@ fn verdicts_equal_those_of_redis_in_both_roles() {
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
-    assert!(chains.len() >= 100 && (50..2 * chains.len() - 50).contains(&accepted), "{accepted}");
+    // Each chain has two verdicts, and both outcomes must be frequent.
+    let least = 50 * checked.len() / chains.len();
+    assert!(chains.len() >= 100 && (least..2 * checked.len() - least).contains(&accepted));
 }
 
 /// Whether `redis-cli` completes a handshake with a server that has these settings.

@@ -1,7 +1,6 @@
 //! Scripts that run for seconds: what continues concurrently, and what has to wait.
 
 use crate::deployment::{Client, Deployment, line, replies, request};
-use config::Allowed;
 use machine::Span;
 
 /// A script in which `rest(n)` lasts for n seconds, or up to one less.
@@ -141,7 +140,7 @@ fn a_script_replies_only_after_its_writes_are_fsynced() {
 
 #[test]
 fn a_key_that_expires_in_a_script_also_expires_on_replicas() {
-    let mut d = Deployment::pair(9, |config| config.admission.debug_command = Allowed::Yes);
+    let mut d = Deployment::pair(9, |_| {});
     d.ask(0, "DEBUG SET-ACTIVE-EXPIRE 0");
     d.ask_all(0, &["SADD old x", "SADD new y", "PEXPIRE old 10"]);
     sent(&mut d, 0, &[eval("rest(2) redis.call('sunionstore', 'all', 'old', 'new')")]);

@@ -63,6 +63,7 @@ fn machine(
     settings_file: &SettingsFile,
 ) -> Box<Node> {
     let mut config = config(number);
+    config.admission.debug_command = config::Allowed::Yes;
     adjust(&mut config);
     let settings = match &*settings_file.borrow() {
         Some(content) => SharedSettings::load(content, &mut config).expect("a valid file").0,
@@ -130,6 +131,13 @@ impl Deployment {
         });
         d.world.run_for(Span::secs(20));
         d
+    }
+
+    /// A server's DEBUG DIGEST. Two errors would be equal too, so it accepts none.
+    pub(crate) fn digest(&mut self, server: usize) -> String {
+        let digest = self.ask(server, "DEBUG DIGEST");
+        assert_eq!(digest.len(), 40, "{digest}");
+        digest
     }
 
     /// Starts two servers with these settings, and attaches server 1 as the replica of server 0.

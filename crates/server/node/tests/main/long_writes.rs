@@ -112,7 +112,7 @@ fn the_replicas_lose_the_same_members_in_a_long_pop() {
     d.ask(0, "COPY s t");
     for (command, popped) in [("SPOP s 50500", 50_500), ("SPOP t 99999", LEN)] {
         assert_eq!(d.ask(0, command).split(' ').count(), popped);
-        assert_eq!(d.ask(1, "DEBUG DIGEST"), d.ask(0, "DEBUG DIGEST"));
+        assert_eq!(d.digest(1), d.digest(0));
     }
     assert_eq!((d.ask(0, "SCARD s"), d.count(0, "long_writes")), (":500".into(), 2));
 }
@@ -172,7 +172,7 @@ fn the_replicas_compute_the_long_write_of_a_transaction_and_not_its_long_read() 
     assert!(d.ask_all(0, &["MULTI", "LRANGE l 0 -1", "DEL l", "EXEC"]).ends_with(" -51000 :1"));
     for (server, count) in [2, 1, 1].into_iter().enumerate() {
         assert_eq!(d.count(server, "long_writes"), count);
-        assert_eq!(d.ask(server, "DEBUG DIGEST"), d.ask(0, "DEBUG DIGEST"));
+        assert_eq!(d.digest(server), d.digest(0));
     }
 }
 
@@ -249,7 +249,7 @@ fn the_replicas_of_a_deployment_compute_it_before_they_have_to_apply_it() {
     assert!(d.ask(0, "LMPOP 1 l RIGHT COUNT 50500").starts_with("l -51000 "));
     for server in 0..3 {
         assert_eq!(d.count(server, "long_writes"), 2);
-        assert_eq!(d.ask(server, "DEBUG DIGEST"), d.ask(0, "DEBUG DIGEST"));
+        assert_eq!(d.digest(server), d.digest(0));
     }
 }
 
@@ -265,7 +265,7 @@ fn a_replica_that_is_silent_delays_it_only_for_a_while() {
     assert_eq!(replies(&client), ["PONG", &format!(":{LEN}")]);
     d.world.resume(d.machines[2]);
     d.world.run_for(Span::secs(5));
-    assert_eq!(d.ask(2, "DEBUG DIGEST"), d.ask(0, "DEBUG DIGEST"));
+    assert_eq!(d.digest(2), d.digest(0));
 }
 
 #[test]
@@ -282,7 +282,7 @@ fn a_promoted_replica_drops_the_result_that_its_primary_has_announced() {
     assert_eq!(d.ask_all(primary, &["RPUSH l 1", "EXISTS d"]), ":0");
     assert_eq!(d.ask(primary, "SORT l STORE d"), format!(":{}", LEN + 1));
     assert_eq!(d.count(primary, "long_writes"), 1);
-    assert_eq!(d.ask(1, "DEBUG DIGEST"), d.ask(2, "DEBUG DIGEST"));
+    assert_eq!(d.digest(1), d.digest(2));
 }
 
 #[test]
@@ -293,12 +293,12 @@ fn a_huge_value_reaches_the_replica_and_the_aof() {
     assert_eq!(d.ask_words(0, &[b"SET", b"a", &value, b"EX", b"999"]), "OK");
     assert_eq!(d.ask_words(0, &[b"RPUSH", b"b", b"first", &value, b"last"]), ":3");
     d.world.run_for(Span::secs(2));
-    let digest = d.ask(0, "DEBUG DIGEST");
-    assert_eq!(d.ask(1, "DEBUG DIGEST"), digest);
+    let digest = d.digest(0);
+    assert_eq!(d.digest(1), digest);
     for server in [1, 0] {
         d.restart(server);
         d.wait(server, "loading", "0");
-        assert_eq!(d.ask(server, "DEBUG DIGEST"), digest);
+        assert_eq!(d.digest(server), digest);
     }
 }
 

@@ -207,7 +207,6 @@ fn a_blocked_client_gets_no_element_that_is_undone() {
 fn an_expired_key_that_the_script_has_removed_expires_on_the_replica_too() {
     let mut d = Deployment::pair(1, |config| {
         config.clients.script_limit = 1000;
-        config.admission.debug_command = config::Allowed::Yes;
     });
     d.ask_all(0, &["DEBUG SET-ACTIVE-EXPIRE 0", "SET old 1 PX 10"]);
     d.world.run_for(Span::millis(50));

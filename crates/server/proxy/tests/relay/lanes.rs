@@ -66,7 +66,7 @@ fn a_client_changes_its_lane_only_when_it_has_all_its_replies() {
     rig.answers_late(1, "+late");
     assert_eq!(rig.after(300, &client), "late; 1; 1");
     assert_eq!(rig.connection_of(1, "GET b"), rig.connection_of(1, "LRANGE l 0 -1"));
-    assert_eq!(rig.ask(&client, "GET c"), "1");
+    assert_eq!(rig.ask(&client, "GET c; GET d"), "1; 1");
     assert_eq!(rig.connection_of(1, "GET c"), rig.connection_of(1, "GET a"));
 }
 

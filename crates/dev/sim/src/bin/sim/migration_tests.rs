@@ -9,6 +9,7 @@ use sim::InboundPolicy;
 use sim::local_client::{ClientQueue, send_locally, show};
 use std::cell::RefCell;
 use std::rc::Rc;
+use wire::value::Value;
 
 /// The key `bar` is in this slot, which server 0 owns.
 /// The replicas of servers 0 and 1 are 3 and 4.
@@ -281,7 +282,11 @@ fn an_undone_script_neither_fails_an_atomic_migration_nor_reaches_its_target() {
     d.world.link(source, target).latency = Span::millis(20).0;
     let start = format!("CLUSTER MIGRATESLOTS SLOTSRANGE {SLOT} {SLOT} NODE {}", id(&d, 1));
     d.expect_ok(0, &start).expect("it is accepted");
-    let state = |d: &mut Deployment| reply(d, 0, "CLUSTER GETSLOTMIGRATIONS").expect("a reply");
+    let state = |d: &mut Deployment| {
+        let Some(Value::Array(jobs)) = d.request(0, "CLUSTER GETSLOTMIGRATIONS") else { panic!() };
+        let Some(Value::Array(fields)) = jobs.first() else { panic!("{jobs:?}") };
+        Vec::from_iter(fields.iter().map(show)).join(" ")
+    };
     assert!((0..10_000).any(|_| state(&mut d).contains("replicating")), "{}", state(&mut d));
     let endless = "redis.call('incr','bar')while(true)do(function()end)()end";
     let stopped = reply(&mut d, 0, &format!("EVAL {endless} 1 bar")).expect("a reply");

@@ -146,7 +146,6 @@ fn without_a_witness_majority_commands_wait_and_are_then_rejected() {
 fn a_slow_command_and_a_paused_witness_fail_no_request() {
     let mut d = shard(|config| {
         volatile(config);
-        config.admission.debug_command = config::Allowed::Yes;
     });
     // These servers have no lease keeper.
     prevent_failover(&mut d);

@@ -1,6 +1,6 @@
 //! Risks that `doctor` and the dashboard find in what real servers report.
 
-use crate::acl::log_in;
+use crate::support::acl::log_in;
 use crate::support::dashboard::{column, doctor, local};
 use crate::support::replication::replica_of;
 use crate::support::shard::node;

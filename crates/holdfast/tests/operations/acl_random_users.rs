@@ -1,8 +1,7 @@
 //! Every command through every proxy port, as users with random rules, compared with a direct
 //! connection.
 
-use super::cluster_node;
-use crate::acl::log_in;
+use crate::support::acl::{cluster_node, log_in};
 use crate::support::proxy::proxy;
 use crate::support::sentinel::monitor;
 use machine::Rng;
