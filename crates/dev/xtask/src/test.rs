@@ -173,8 +173,9 @@ fn checks_and_build() -> Result<Vec<Step>> {
             .env("CARGO_TARGET_DIR", tree::target_dir()),
         Step::cargo("rustdoc", 20, "doc --no-deps --workspace --document-private-items")
             .env("RUSTDOCFLAGS", "-D warnings"),
-        Step::cargo("build", 30, "build --workspace --bin=sim --tests --test *"),
-        Step::cargo("build the scenarios", 30, "test --workspace --bin sim --no-run"),
+        Step::cargo("build", 30, "build --workspace --bin=sim --tests"),
+        // `--tests` leaves out the tests that `cargo test` does not run.
+        Step::cargo("build the other tests", 30, "test --workspace --bin sim --test * --no-run"),
     ])
 }
 

@@ -1,5 +1,5 @@
-//! Long scenarios with real processes: clusters and deployments under faults, restarts, full memory,
-//! and the tools that inspect, change or copy servers.
+//! Long scenarios with real processes: clusters and deployments under faults, restarts, full
+//! memory, and the tools that inspect, change or copy servers.
 
 mod acl_random_users;
 mod admin;
