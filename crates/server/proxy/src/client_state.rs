@@ -75,7 +75,9 @@ pub(crate) struct ClientState {
     last_command: Option<&'static Command>,
     /// The number of its latest blocking pop, or 0.
     last_pop: u64,
-    /// Whether it has sent CLIENT ID, and a command that may block.
+    /// The number of its latest request that may block, or 0.
+    last_blocking: u64,
+    /// Whether it has sent CLIENT ID, and a command that CLIENT UNBLOCK is meant for.
     knows_id: bool,
     has_blocked: bool,
     /// The servers of a replica set share their script cache, so SCRIPT LOAD need not be repeated.
@@ -255,6 +257,12 @@ impl ClientState {
             && find_command(input).is_some_and(is_blocking_pop)
     }
 
+    /// Whether an unanswered request may leave it waiting for any length of time.
+    #[inline]
+    pub(crate) fn may_be_blocked(&self) -> bool {
+        self.last_blocking > self.answered
+    }
+
     pub(crate) fn awaits_pop(&self) -> bool {
         self.last_pop > self.answered
     }
@@ -332,8 +340,11 @@ impl ClientState {
         self.sent += 1;
         self.last_command = command;
         let id = command.map(|command| command.id);
-        if !self.has_blocked && command.is_some_and(|command| is_blocking(command, request)) {
+        if command.is_some_and(|command| is_blocking(command, request)) {
             self.has_blocked = true;
+            self.last_blocking = self.sent;
+        } else if matches!(id, Some(CommandId::Wait | CommandId::Waitaof)) {
+            self.last_blocking = self.sent;
         }
         if command.is_some_and(is_blocking_pop) {
             self.last_pop = self.sent;

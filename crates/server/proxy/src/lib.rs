@@ -27,6 +27,7 @@ mod ports;
 mod readers;
 mod reads;
 mod relay;
+mod reply_log;
 mod resumption;
 mod stream_tail;
 mod subscriber;

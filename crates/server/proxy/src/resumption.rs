@@ -12,6 +12,7 @@ pub(crate) use kinds::{Blocking, Kind, kinds_of};
 
 use crate::client_state::{ClientState, Disconnect, find_command};
 use crate::greeting::ConnectionName;
+use crate::reply_log::ReplyLog;
 use crate::stream_tail::TailRead;
 use crate::subscriber::MAX_HELD;
 use crate::suspicion::{FATAL_REQUEST, Suspicion, has_costly_command};
@@ -20,9 +21,7 @@ use kinds::may_block;
 use machine::{Instant, Span};
 use std::sync::Arc;
 use wire::command::{Command, CommandId};
-use wire::number::parse_u64;
 use wire::reply_scanner::ReplyScanner;
-use wire::request::encode;
 use wire::resumable::Notice;
 
 /// Up to this average length, the replies of reads are replicated with a write that follows them.
@@ -66,10 +65,10 @@ enum Phase {
     QueryingTails,
 }
 
-/// The reply log on the server.
+/// The reply log on the server, and how its numbers relate to those of the client's requests.
 #[derive(Debug)]
 struct Log {
-    id: u64,
+    remote: ReplyLog,
     /// The number of the client's request that precedes the log's first.
     base: u64,
     /// The proxy's own requests in the log. They precede all unanswered requests of the client.
@@ -78,7 +77,6 @@ struct Log {
     received: u64,
     /// Roughly how many bytes of logged replies have arrived since.
     unacknowledged_len: usize,
-    logs_reads: bool,
 }
 
 /// What a client has done that limits how it can be resumed.
@@ -89,9 +87,8 @@ struct History {
     has_unlogged_writes: bool,
     has_cursor: bool,
     is_bound: bool,
-    /// The numbers of its latest requests of two sorts.
+    /// The number of its latest read whose reply is not logged.
     last_unlogged_read: u64,
-    last_blocking: u64,
     average_reply_len: usize,
 }
 
@@ -212,7 +209,7 @@ impl Resumption {
     /// Whether the client has unanswered requests, and waiting for their replies would end.
     #[inline]
     fn may_wait(&self, state: &ClientState, is_reading: bool) -> bool {
-        state.awaits_replies() && is_reading && state.answered() >= self.history.last_blocking
+        state.awaits_replies() && is_reading && !state.may_be_blocked()
     }
 
     /// Gives a request the log or the frames that its [`Kind`] needs.
@@ -283,11 +280,11 @@ impl Resumption {
         let Some(log) = &mut self.log else { return Admission::Send };
         let has_small_replies = self.history.average_reply_len <= SMALL_REPLY;
         if kind == Kind::Write && may_wait && state.answered() < self.history.last_unlogged_read {
-            log.set_logs_reads(has_small_replies, to_server);
+            log.remote.set_logs_reads(has_small_replies, to_server);
             return Admission::Wait;
-        } else if kind != Kind::Read || log.logs_reads {
+        } else if kind != Kind::Read || log.remote.logs_reads() {
             log.acknowledge(state.answered(), to_server);
-            log.set_logs_reads(log.logs_reads && has_small_replies, to_server);
+            log.remote.set_logs_reads(log.remote.logs_reads() && has_small_replies, to_server);
         }
         Admission::Send
     }
@@ -308,10 +305,11 @@ impl Resumption {
         if let Some(command) = command {
             use CommandId::{Hscan, Scan, Sscan, Zscan};
             history.has_cursor |= matches!(command.id, Scan | Hscan | Sscan | Zscan);
-            history.last_blocking = if may_block(command) { number } else { history.last_blocking };
         }
         match (kind, &self.log) {
-            (Kind::Read, Some(log)) if !log.logs_reads => history.last_unlogged_read = number,
+            (Kind::Read, Some(log)) if !log.remote.logs_reads() => {
+                history.last_unlogged_read = number
+            }
             (Kind::Read | Kind::Harmless, _) => {}
             (Kind::Login, None) => self.reopens_log = true,
             (Kind::Write, Some(_)) => history.has_written = true,
@@ -333,7 +331,7 @@ impl Resumption {
     }
 
     fn open_log(&mut self, resends: bool, to_server: &mut Vec<u8>) {
-        encode(&["DEPLOYMENT", "REPLIES", "OPEN"], to_server);
+        ReplyLog::open(to_server);
         self.phase = Phase::Opening { resends };
     }
 
@@ -371,14 +369,8 @@ impl Log {
     #[inline]
     fn acknowledge(&mut self, answered: u64, to_server: &mut Vec<u8>) {
         if answered > std::mem::replace(&mut self.received, answered) {
-            Notice::Received(self.number(answered)).encode(to_server);
+            self.remote.acknowledge(self.number(answered), to_server);
             self.unacknowledged_len = 0;
-        }
-    }
-
-    fn set_logs_reads(&mut self, logs_reads: bool, to_server: &mut Vec<u8>) {
-        if std::mem::replace(&mut self.logs_reads, logs_reads) != logs_reads {
-            Notice::LogReads(logs_reads).encode(to_server);
         }
     }
 }
@@ -501,22 +493,20 @@ impl Resumption {
                 }
             }
             Phase::Opening { resends } => {
-                let id = reply.strip_prefix(b":").and_then(|id| parse_u64(id.trim_ascii_end()));
                 let base = state.settled();
-                self.log = id.map(|id| Log {
-                    id,
+                self.log = ReplyLog::opened(reply).map(|remote| Log {
+                    remote,
                     base,
                     own_requests: 0,
                     received: base,
                     unacknowledged_len: 0,
-                    logs_reads: false,
                 });
-                self.is_log_refused = id.is_none();
+                self.is_log_refused = self.log.is_none();
                 self.phase = Phase::Forwarding;
                 if resends {
                     self.resend(state, now, output);
                 } else {
-                    self.history.has_unlogged_writes &= id.is_none();
+                    self.history.has_unlogged_writes &= self.is_log_refused;
                 }
             }
             _ => state.on_whole_reply(reply)?,
@@ -604,8 +594,7 @@ impl Resumption {
     fn fetch_or_reopen(&mut self, state: &mut ClientState, now: Instant, output: &mut Output<'_>) {
         let to_server = &mut output.to_server;
         if let Some(log) = &self.log {
-            let (id, received) = (log.id.to_string(), log.number(state.answered()).to_string());
-            encode(&["DEPLOYMENT", "REPLIES", "FETCH", &id, &received], to_server);
+            log.remote.fetch(log.number(state.answered()), to_server);
             self.phase = Phase::Fetching;
         } else if self.kept.has(Kind::Write)
             || self.history.has_written && !self.kept.has(Kind::Login)
@@ -657,7 +646,7 @@ impl Resumption {
             Notice::BreakWatch.encode(to_server);
         }
         if let Some(log) = self.log.as_mut().filter(|_| self.kept.has(Kind::Read)) {
-            log.set_logs_reads(true, to_server);
+            log.remote.set_logs_reads(true, to_server);
         }
         if std::mem::take(&mut self.lacks_tails) {
             let query = self.kept.iter().find_map(TailRead::parse).map(|read| read.query());

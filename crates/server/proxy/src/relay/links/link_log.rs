@@ -2,11 +2,9 @@
 //! which requests have run. See docs/internals/exactly-once.md.
 
 use crate::relay::request::PendingRequest;
+use crate::reply_log::ReplyLog;
 use crate::resumption::{Kind, kinds_of};
 use machine::{ConnId, Out};
-use wire::number::parse_u64;
-use wire::request::encode;
-use wire::resumable::Notice;
 
 #[derive(Default)]
 pub(super) struct LinkLog {
@@ -24,17 +22,10 @@ enum State {
     /// The unsent requests wait for the reply to OPEN. It follows those to the earlier requests, so
     /// an open log covers every request in flight.
     Opening,
-    Open(OpenLog),
+    /// With the number of replies since it was opened.
+    Open { log: ReplyLog, received: u64 },
     /// The link will never have one.
     Unsupported,
-}
-
-struct OpenLog {
-    id: u64,
-    /// The number of replies since it was opened, and the last number that the node has been sent.
-    received: u64,
-    acknowledged: u64,
-    logs_reads: bool,
 }
 
 impl LinkLog {
@@ -55,17 +46,12 @@ impl LinkLog {
         let mut requests = Vec::new();
         match &mut self.state {
             State::Absent if std::mem::take(&mut self.is_needed) => {
-                encode(&["DEPLOYMENT", "REPLIES", "OPEN"], &mut requests);
+                ReplyLog::open(&mut requests);
                 self.state = State::Opening;
             }
-            State::Open(log) => {
-                if std::mem::replace(&mut log.acknowledged, log.received) < log.received {
-                    Notice::Received(log.received).encode(&mut requests);
-                }
-                let wants_reads = std::mem::take(&mut self.wants_reads);
-                if std::mem::replace(&mut log.logs_reads, wants_reads) != wants_reads {
-                    Notice::LogReads(wants_reads).encode(&mut requests);
-                }
+            State::Open { log, received } => {
+                log.acknowledge(*received, &mut requests);
+                log.set_logs_reads(std::mem::take(&mut self.wants_reads), &mut requests);
             }
             _ => {}
         }
@@ -81,24 +67,20 @@ impl LinkLog {
     }
 
     pub(super) fn is_open(&self) -> bool {
-        matches!(self.state, State::Open(_))
+        matches!(self.state, State::Open { .. })
     }
 
     /// Takes the reply to OPEN. After an error, the next write asks again.
     pub(super) fn on_opened(&mut self, reply: &[u8]) {
-        self.state = match reply.strip_prefix(b":").and_then(|id| parse_u64(id.trim_ascii_end())) {
-            Some(id) => {
-                State::Open(OpenLog { id, received: 0, acknowledged: 0, logs_reads: false })
-            }
-            None => State::Absent,
-        };
+        self.state =
+            ReplyLog::opened(reply).map_or(State::Absent, |log| State::Open { log, received: 0 });
     }
 
     /// All replies to a request have arrived.
     #[inline]
     pub(super) fn on_answered(&mut self, pending: &PendingRequest) {
-        if let State::Open(log) = &mut self.state {
-            log.received += 1 + u64::from(pending.skip_replies);
+        if let State::Open { received, .. } = &mut self.state {
+            *received += 1 + u64::from(pending.skip_replies);
         }
     }
 
@@ -109,12 +91,9 @@ impl LinkLog {
 
     /// The request for the logged replies that have not arrived, if there is a log.
     pub(super) fn fetch_request(&self) -> Option<Vec<u8>> {
-        let State::Open(OpenLog { id, received, .. }) = &self.state else { return None };
+        let State::Open { log, received } = &self.state else { return None };
         let mut request = Vec::new();
-        encode(
-            &["DEPLOYMENT", "REPLIES", "FETCH", &id.to_string(), &received.to_string()],
-            &mut request,
-        );
+        log.fetch(*received, &mut request);
         Some(request)
     }
 }
