@@ -17,6 +17,7 @@ mod parsed;
 mod postponed;
 mod prefetch;
 mod redirect;
+mod refusal;
 mod script;
 mod script_guard;
 mod script_host;

@@ -232,6 +232,18 @@ impl Node {
         is_there.then(|| address.clone())
     }
 
+    /// Closes a client's connection after its error if the other servers may have replaced this
+    /// primary. A Sentinel client looks for the new primary only after a disconnect.
+    pub(crate) fn disconnect_if_cut_off(&self, session: &mut Session, now: Instant) {
+        let is_cut_off = self.hides_failovers()
+            && self.role.is_primary()
+            && self.member.is_enrolled()
+            && !self.member.is_serving()
+            && !self.member.has_witness_majority(now);
+        // A proxy finds the new primary by itself.
+        session.closing |= is_cut_off && !session.modes.is_proxied && !session.modes.replica;
+    }
+
     /// Disconnects the clients of a server that is no longer the primary, so that they look for the
     /// new one. A Sentinel would do that with CLIENT KILL.
     pub(crate) fn disconnect_clients(&mut self, out: &mut Out) {

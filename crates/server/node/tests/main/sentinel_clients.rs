@@ -1,6 +1,6 @@
 //! The servers of a replica set answer like Sentinels.
 
-use crate::deployment::{Deployment, ip, replies};
+use crate::deployment::{Deployment, ip, replies, say};
 use machine::Span;
 
 #[test]
@@ -18,6 +18,21 @@ fn a_primary_that_is_cut_off_sends_clients_to_the_other_servers() {
         (names_first(&mut d, 0), d.ask(0, "SENTINEL MASTERS").contains("s_down"))
     });
     assert_eq!(answers, [(false, true); 3]);
+}
+
+#[test]
+fn a_primary_that_is_cut_off_disconnects_a_client_after_its_error() {
+    let mut d = Deployment::replica_set();
+    let [application, operator] = [(); 2].map(|()| d.sent(0, "PING"));
+    for other in [1, 2] {
+        d.world.cut(d.hosts[0], d.hosts[other]);
+    }
+    d.world.run_for(Span::secs(3));
+    say(&application, "GET a");
+    say(&operator, "INFO deployment");
+    d.world.run_for(Span::secs(1));
+    assert!(replies(&application)[1].starts_with("-MASTERDOWN"));
+    assert_eq!([application, operator].map(|client| client.borrow().connections), [2, 1]);
 }
 
 #[test]
