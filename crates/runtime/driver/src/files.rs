@@ -6,6 +6,7 @@
 use crate::affinity::{self, Group};
 use crate::allocator::counted;
 use crate::aof_writer;
+use crate::file_removal;
 use crate::notifications::{Notification, Notifier};
 use crate::offload::AbortOnPanic;
 use crate::scheduling::{reduce_timer_slack, sleep_micros};
@@ -173,7 +174,7 @@ impl Worker {
                 fs::rename(self.dir.join(from), &to)?;
                 sync_parent_dir(&to)?;
             }
-            FileOp::Remove { path } => fs::remove_file(self.dir.join(path))?,
+            FileOp::Remove { path } => file_removal::remove(&self.dir.join(path))?,
             FileOp::List { path } => {
                 let mut names = Vec::new();
                 for entry in fs::read_dir(self.dir.join(path))? {

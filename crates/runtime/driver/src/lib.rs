@@ -26,6 +26,7 @@ mod connect;
 pub mod crash;
 mod driver;
 mod executor;
+mod file_removal;
 mod files;
 mod handshakes;
 mod io_threads;
