@@ -85,8 +85,10 @@ fn want_report() {
 /// Returns the last report, brought up to date, and requests the next. `None` without the memory
 /// thread.
 pub(super) fn last_report() -> Option<[u64; 3]> {
-    /// A report takes about a millisecond, so with a steady size only one of this many calls asks.
+    /// A report takes about a millisecond. So once the size is steady, the first ten calls ask for
+    /// one, then every tenth, and after a while every fiftieth.
     const STEADY_CALLS: u64 = 10;
+    const IDLE_CALLS: u64 = 50;
     /// The size is steady while the allocated and the active bytes change by less than this.
     const STEADY_BYTES: u64 = 1 << 20;
     static CALLS: AtomicU64 = AtomicU64::new(0);
@@ -100,7 +102,8 @@ pub(super) fn last_report() -> Option<[u64; 3]> {
         }
     }
     let calls = CALLS.fetch_add(1, Relaxed);
-    if calls < STEADY_CALLS || calls.is_multiple_of(STEADY_CALLS) {
+    let period = if calls < IDLE_CALLS { STEADY_CALLS } else { IDLE_CALLS };
+    if calls < STEADY_CALLS || calls.is_multiple_of(period) {
         want_report();
     }
     (allocated > 0).then(|| [allocated, active, REPORT[1].load(Relaxed)])
