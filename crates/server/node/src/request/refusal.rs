@@ -84,7 +84,9 @@ impl Node {
             session.transaction.abort();
             reply.error(error);
         }
-        if matches!(refused, CommandRejection::Unavailable(_)) {
+        // The tools that inspect such a server use no keys.
+        let has_keys = spec.is_some_and(|spec| gate::demands(spec) & gate::KEYS != 0);
+        if has_keys && matches!(refused, CommandRejection::Unavailable(_)) {
             self.disconnect_if_cut_off(session, cx.now.mono);
         }
         if let (CommandRejection::Ask(_), Some(clustering)) = (refused, &self.clustering) {

@@ -29,7 +29,7 @@ fn a_primary_that_is_cut_off_disconnects_a_client_after_its_error() {
     }
     d.world.run_for(Span::secs(3));
     say(&application, "GET a");
-    say(&operator, "INFO deployment");
+    say(&operator, "DBSIZE");
     d.world.run_for(Span::secs(1));
     assert!(replies(&application)[1].starts_with("-MASTERDOWN"));
     assert_eq!([application, operator].map(|client| client.borrow().connections), [2, 1]);
