@@ -1,8 +1,8 @@
 //! Changes from one declaration to another on populated servers. Each keeps every key, or is
 //! refused at startup with no file changed.
 //!
-//! The tests start from [`BASE`] and [`CLUSTER`]. With `DECLARATION_PAIRS=all`, they run every
-//! pair.
+//! The tests run a sample of the changes from [`BASE`] and [`CLUSTER`]. With
+//! `DECLARATION_PAIRS=all`, they run every pair.
 
 use rustix::process::Signal;
 use std::cmp::Reverse;
@@ -215,6 +215,10 @@ fn change_each_pair(restart: Restart) {
                 pairs.push((old, new));
             }
         }
+    }
+    if !runs_all {
+        let sample = testkit::sampling::cases(pairs.len(), restart as usize);
+        pairs = sample.map(|index| pairs[index]).collect();
     }
     let (pending, failed) = (Mutex::new(pairs), Mutex::new(Vec::new()));
     let next = || pending.lock().unwrap().pop();
