@@ -13,6 +13,7 @@ mod backpressure;
 mod checksums;
 mod dir_check;
 mod discovery;
+mod huge_batches;
 mod info;
 pub(crate) mod offset_annotation;
 mod op_sequence;

@@ -254,6 +254,19 @@ fn the_replicas_of_a_deployment_compute_it_before_they_have_to_apply_it() {
 }
 
 #[test]
+fn the_time_for_writing_a_huge_value_is_not_taken_for_a_stalled_disk() {
+    for (len, is_stalled) in [(32 << 20, false), (1, true)] {
+        let mut d = Deployment::replica_set();
+        let client = d.sent(0, "PING");
+        d.world.stall_disk(d.hosts[0], Span::millis(3000));
+        client.borrow_mut().outgoing.push_back(request(&[b"SET", b"k", &vec![b'v'; len]]));
+        d.world.run_for(Span::secs(5));
+        assert_eq!(d.logged(0, "disk that does not respond") > 0, is_stalled, "{len} bytes");
+        assert!(is_stalled || replies(&client) == ["PONG", "OK"]);
+    }
+}
+
+#[test]
 fn a_replica_that_is_silent_delays_it_only_for_a_while() {
     let mut d = replica_set();
     let client = d.sent(0, "PING");

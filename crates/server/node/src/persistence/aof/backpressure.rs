@@ -33,10 +33,9 @@ impl Aof {
         self.writer.as_ref().map_or(0, AofWriter::buffered)
     }
 
-    /// How long replies have been waiting for the disk without progress.
+    /// How long replies have been waiting for the disk without progress, and without cause.
     pub(crate) fn wait(&self, now: Instant) -> Span {
-        let since = self.writer.as_ref().and_then(AofWriter::waiting_since);
-        since.map_or(Span(0), |since| now.since(since))
+        self.writer.as_ref().map_or(Span(0), |writer| writer.unexplained_wait(now))
     }
 
     /// Whether writers have to wait for the disk.

@@ -5,6 +5,7 @@
 //! `appendfsync`.
 
 use super::checksums::Checksums;
+use super::huge_batches::HugeBatches;
 use super::offset_annotation::{self, Position};
 use crate::file_owner::FileOwner;
 use crate::replication_stream::ReplicationStream;
@@ -53,6 +54,7 @@ pub(super) struct AofWriter {
     since: Instant,
     /// The last batch that this policy has released, and since when the next one has been waiting.
     waiting: Option<(FsyncPolicy, u64, Instant)>,
+    huge_batches: HugeBatches,
 }
 
 /// Data not yet written to the kernel.
@@ -128,6 +130,7 @@ impl AofWriter {
             switch_after: None,
             since: now,
             waiting: None,
+            huge_batches: HugeBatches::new(size),
         }
     }
 
@@ -213,10 +216,19 @@ impl AofWriter {
     pub(super) fn watch_progress(&mut self, policy: FsyncPolicy, now: Instant) {
         let (released, since) = (self.released_batch(policy), self.waiting_since().unwrap_or(now));
         self.waiting = (released < self.submitted).then_some((policy, released, since));
+        let done = if policy == FsyncPolicy::No { released } else { self.synced.batch };
+        self.huge_batches.observe(self.size, self.submitted, done);
+    }
+
+    /// How much longer replies have waited for the disk than huge writes explain.
+    pub(super) fn unexplained_wait(&self, now: Instant) -> Span {
+        let expected = self.huge_batches.expected_time();
+        self.waiting_since()
+            .map_or(Span(0), |since| Span(now.since(since).0.saturating_sub(expected.0)))
     }
 
     /// Since when replies have been waiting for the disk without progress.
-    pub(super) fn waiting_since(&self) -> Option<Instant> {
+    fn waiting_since(&self) -> Option<Instant> {
         let (policy, released, since) = self.waiting?;
         (released == self.released_batch(policy)).then_some(since)
     }
