@@ -239,9 +239,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     working_directory::check(&config)?;
     enter_data_dir(&mut config)?;
     let is_resumed = declaration::resume(&mut config)?;
-    let mut capacity = driver::memory_capacity();
-    capacity.host /= config.servers_per_host();
-    config.set_usable_memory(capacity.usable());
+    config.set_capacity(driver::memory_capacity());
     let logs = Logs::new(&config, 'M');
     let log = || logs.sink(logs.min_level());
     driver::crash::log_at(logs.file())?;

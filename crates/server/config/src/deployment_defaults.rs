@@ -4,6 +4,7 @@
 
 use super::{Config, Directive, find};
 use lossless::Address;
+use machine::Capacity;
 
 /// The share of the server's memory for `maxmemory`. The rest is for snapshots, the backlog,
 /// fragmentation and the process itself.
@@ -36,6 +37,8 @@ pub struct DeploymentDefaults {
     is_stated: [bool; DEFAULTS.len()],
     /// The memory of the server's cgroup or host, in bytes. 0 if it is unknown.
     usable_memory: u64,
+    /// The memory of the host, until the first declaration has divided it among its servers.
+    undivided_host_memory: Option<u64>,
 }
 
 fn position(name: &str) -> Option<usize> {
@@ -56,6 +59,13 @@ impl Config {
         self.apply_deployment_defaults();
     }
 
+    /// The same for a server that may share its host with its peers. The first declaration decides
+    /// its share, so that a later change of the peers does not shrink a running server.
+    pub fn set_capacity(&mut self, capacity: Capacity) {
+        self.defaults.undivided_host_memory = Some(capacity.host);
+        self.set_usable_memory(capacity.usable());
+    }
+
     /// The memory in bytes above which the kernel might kill the server, if that is known. A script
     /// or a read that would exceed it gets an error.
     pub fn memory_ceiling(&self) -> Option<u64> {
@@ -65,7 +75,7 @@ impl Config {
 
     /// The most servers that `deployment-peers` lists on one host. They share its memory, and any
     /// shard may get a copy there.
-    pub fn servers_per_host(&self) -> u64 {
+    fn servers_per_host(&self) -> u64 {
         let peers = self.declaration().peers;
         let neighbours =
             |own: &Address| peers.iter().filter(|peer| peer.host() == own.host()).count();
@@ -107,6 +117,13 @@ impl Config {
     /// Gives each directive that is not stated its default. A server that leaves its deployment
     /// keeps these values, so that its data stays as safe as it was.
     pub(crate) fn apply_deployment_defaults(&mut self) {
+        if self.is_declared()
+            && !self.declaration().peers.is_empty()
+            && let Some(host) = self.defaults.undivided_host_memory.take()
+        {
+            let share = host / self.servers_per_host();
+            self.defaults.usable_memory = self.defaults.usable_memory.min(share);
+        }
         for (name, _) in DEFAULTS {
             if let Some(directive) = find(name).filter(|_| self.has_deployment_default(name)) {
                 let value = self.default_value(directive);
@@ -140,6 +157,19 @@ mod tests {
 
     fn rewritten(config: &Config, text: &str) -> String {
         String::from_utf8(rewrite(config, text.as_bytes(), Extent::Set)).unwrap()
+    }
+
+    #[test]
+    fn the_first_declaration_divides_the_host_also_on_a_running_server() {
+        for (cgroup, limit) in [(None, 700), (Some(500), 350)] {
+            let mut config = Config::default();
+            config.set_capacity(Capacity { host: 3000, cgroup });
+            config.apply("deployment-name", &["shop"]).unwrap();
+            config.apply("deployment-peers", &["a:1", "a:2", "a:3"]).unwrap();
+            assert_eq!(config.memory.limit, limit);
+            config.apply("deployment-peers", &["a:1", "a:2", "a:3", "a:4"]).unwrap();
+            assert_eq!(config.memory.limit, limit);
+        }
     }
 
     #[test]
