@@ -137,6 +137,15 @@ fn a_new_cluster_manages_itself_and_resumes() {
 }
 
 #[test]
+fn a_proxy_port_that_is_in_use_is_named() {
+    let port = ports::reserve_range(10);
+    let _taken = TcpListener::bind(("127.0.0.1", port + 502)).unwrap();
+    let up = Up::spawn(TestDir::new(), port, &[]).ready();
+    let notice = format!("No proxy ports, because port {} is in use", port + 502);
+    assert!(up.process.log().contains(&notice), "{}", up.process.log());
+}
+
+#[test]
 fn the_directory_of_a_manual_cluster_resumes_as_one() {
     let mut up = Up::start();
     Client::connect(up.port + 500).ok("SET kept yes");

@@ -301,6 +301,8 @@ fn enable_names_a_proxy_port_that_is_in_use_and_opens_another() {
     for rank in 3..6 {
         expect(ports + rank, "SET a 1", "+OK");
     }
+    let warning = format!("keeps its proxy port {}. To use {ports}", ports + 3);
+    lossless(&format!("enable --proxy-port {ports}"), servers[0].port, (0, &warning));
 }
 
 #[test]

@@ -260,8 +260,14 @@ impl Cluster {
         let ports = options.port + PROXY_PORT_OFFSET..options.port + PROXY_PORT_OFFSET + count;
         let access = Access::prepare(options)?;
         // Proxy ports are optional: skip them if any is in use, or if they would bypass TLS.
-        let proxies =
-            !access.tls.tls && ports.clone().all(|port| TcpListener::bind((HOST, port)).is_ok());
+        let taken = ports.clone().find(|port| TcpListener::bind((HOST, *port)).is_err());
+        if let Some(port) = taken.filter(|_| !access.tls.tls) {
+            println!(
+                "No proxy ports, because port {port} is in use. To get them, free that port or \
+                 choose another --port, and start again."
+            );
+        }
+        let proxies = !access.tls.tls && taken.is_none();
         let proxy = proxies.then_some(ports.start);
         let wanted = match options {
             Options { manual: true, .. } => Management::Manual,

@@ -67,7 +67,8 @@ impl Conversion<'_> {
             .and_then(|()| self.open_proxy_ports(&servers, settings.proxy_port));
         // What has been changed is saved even if a later step has failed.
         let saved = self.save(&servers).map(|unsaved| self.warn_of_unsaved(&unsaved, &declaration));
-        changed.and(saved)?;
+        let has_proxy_ports = changed?;
+        saved?;
         self.warn_of_chained(&servers);
         if self.deployment.kind == Kind::Sentinel {
             (self.report)(&format!(
@@ -76,7 +77,10 @@ impl Conversion<'_> {
                 declaration.name,
                 declaration.peers.join(", ")
             ));
-        } else if self.deployment.kind == Kind::Replication && self.declared_name().is_none() {
+        } else if self.deployment.kind == Kind::Replication
+            && self.declared_name().is_none()
+            && !has_proxy_ports
+        {
             (self.report)(
                 "The servers now replace a lost primary by themselves, so clients need a proxy \
                  port (see --proxy-port) or Sentinel support to find the primary.",
@@ -219,7 +223,8 @@ impl Conversion<'_> {
     }
 
     /// Servers that share a host get consecutive ports. A server keeps a `proxy-port` that it has.
-    fn open_proxy_ports(&self, servers: &[&Node], first: Option<u16>) -> Result<()> {
+    /// Returns whether any server has one now.
+    fn open_proxy_ports(&self, servers: &[&Node], first: Option<u16>) -> Result<bool> {
         let mut addresses = Vec::new();
         for node in servers {
             let is_earlier =
@@ -227,9 +232,15 @@ impl Conversion<'_> {
             let rank = servers.iter().filter(is_earlier).count() as u64;
             let configured = node.reading().and_then(|own| own.config.number("proxy-port"));
             let configured = configured.filter(|port| *port != 0);
-            let Some(port) = configured.or(first.map(|first| u64::from(first) + rank)) else {
-                continue;
-            };
+            let requested = first.map(|first| u64::from(first) + rank);
+            let Some(port) = configured.or(requested) else { continue };
+            if let Some(requested) = requested.filter(|requested| *requested != port) {
+                self.warn(&format!(
+                    "{} keeps its proxy port {port}. To use {requested}, change proxy-port in its \
+                     configuration and restart it.",
+                    node.name()
+                ));
+            }
             // A `proxy-port` has had no effect on a server outside a cluster and a deployment.
             match self.set(node, &[("proxy-port", port.to_string().as_bytes())]) {
                 Err(refusal) if refusal.to_string().contains(PORT_IN_USE) => {
@@ -244,10 +255,10 @@ impl Conversion<'_> {
             let host = peer_address(&self.deployment, node).0.clone();
             addresses.push(name(&(host, port as u16)));
         }
-        if first.is_some() {
+        if !addresses.is_empty() {
             (self.report)(&format!("Proxy ports: {}", addresses.join(" ")));
         }
-        Ok(())
+        Ok(!addresses.is_empty())
     }
 
     /// Names the replicas of replicas, which a failover makes of those outside the deployment.
