@@ -37,7 +37,7 @@ const EXHAUSTIVE_SEED_FACTOR: u32 = 5;
 #[derive(clap::Args)]
 pub(crate) struct Options {
     /// Run all cases of the tests that take a sample, more simulator seeds, and more of Redis's
-    /// test suite. That takes more than twice as long
+    /// test suite
     #[arg(long)]
     exhaustive: bool,
 }
