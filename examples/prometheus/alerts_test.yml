@@ -231,6 +231,40 @@ tests:
             exp_annotations:
               summary: "A failover of bad could bypass the witnesses"
               description: "A replica has no lossless mode. holdfast doctor names it."
+  - name: HoldfastCopiesDiffer
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_lossless_difference_age_seconds{job="holdfast", instance="bad", servers="b:1", keys="k"}', values: 0+60x30}
+      - {series: 'holdfast_lossless_copies_differ{job="holdfast", instance="bad"}', values: 1x30}
+      - {series: 'holdfast_lossless_serving{job="holdfast", instance="bad"}', values: 1x30}
+      - {series: 'holdfast_lossless_difference_age_seconds{job="holdfast", instance="good", servers="b:1", keys="k"}', values: 9000+60x30}
+      - {series: 'holdfast_lossless_copies_differ{job="holdfast", instance="good"}', values: 0x30}
+      - {series: 'holdfast_lossless_serving{job="holdfast", instance="good"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastCopiesDiffer
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: critical, servers: "b:1", keys: k}
+            exp_annotations:
+              summary: "The copies on b:1 differ in k"
+              description: "No majority agrees, so none is repaired: see docs/operate/copies.md."
+  - name: HoldfastCopyOutvoted
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_lossless_difference_age_seconds{job="holdfast", instance="bad", servers="b:1", keys="k"}', values: 0+60x30}
+      - {series: 'holdfast_lossless_copies_differ{job="holdfast", instance="bad"}', values: 0x30}
+      - {series: 'holdfast_lossless_serving{job="holdfast", instance="bad"}', values: 1x30}
+      - {series: 'holdfast_lossless_difference_age_seconds{job="holdfast", instance="good", servers="b:1", keys="k"}', values: 9000+60x30}
+      - {series: 'holdfast_lossless_copies_differ{job="holdfast", instance="good"}', values: 0x30}
+      - {series: 'holdfast_lossless_serving{job="holdfast", instance="good"}', values: 1x30}
+    alert_rule_test:
+      - alertname: HoldfastCopyOutvoted
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: holdfast, instance: bad, severity: warning, servers: "b:1", keys: k}
+            exp_annotations:
+              summary: "b:1 has differed from the other copies in k"
+              description: "Test the memory and the disk of that host: see docs/operate/copies.md."
   - name: HoldfastLosslessSingleCopy
     interval: 1m
     input_series:

@@ -44,6 +44,13 @@ pub(crate) struct Options {
     #[arg(long, value_name = "PEERS", value_delimiter = ',', num_args = 1..)]
     #[arg(conflicts_with_all = ["file", "cluster", "sentinel"])]
     deployment: Vec<String>,
+    /// Send reads to the replicas, as if each client had sent READONLY. They get the same answers
+    #[arg(long, requires = "deployment", conflicts_with_all = ["file", "cluster", "sentinel"])]
+    read_from_replicas: bool,
+    /// Prefer the replicas that have this availability-zone
+    #[arg(long, value_name = "ZONE", requires = "deployment")]
+    #[arg(conflicts_with_all = ["file", "cluster", "sentinel"])]
+    availability_zone: Option<String>,
     /// Proxy to the cluster with these seed nodes: HOST:PORT[,HOST:PORT...]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', conflicts_with = "file")]
     cluster: Vec<String>,
@@ -116,11 +123,7 @@ pub(crate) fn run(options: &Options) -> Result<bool, String> {
         run_relay(options, pools(settings(file)?, &mut log())?, tls)
     } else {
         let (nodes, credentials) = (targets(&options.cluster, options)?, credentials(options)?);
-        run_relay(
-            options,
-            cluster(options, Seeds { nodes, credentials, is_deployment: false })?,
-            tls,
-        )
+        run_relay(options, cluster(options, Seeds { nodes, credentials, ..Seeds::default() })?, tls)
     }
 }
 

@@ -141,6 +141,26 @@ groups:
         annotations:
           summary: "A replica of {{ $labels.instance }} is connected but not in the in-sync set"
           description: "holdfast lossless status names it. Check its link, CPU and disk."
+      - alert: HoldfastCopiesDiffer
+        expr: >-
+          holdfast_lossless_difference_age_seconds
+          and on (job, instance) holdfast_lossless_copies_differ == 1
+          and on (job, instance) holdfast_lossless_serving == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The copies on {{ $labels.servers }} differ in {{ $labels.keys }}"
+          description: "No majority agrees, so none is repaired: see docs/operate/copies.md."
+      - alert: HoldfastCopyOutvoted
+        expr: >-
+          holdfast_lossless_difference_age_seconds < 3000
+          and on (job, instance) holdfast_lossless_copies_differ == 0
+          and on (job, instance) holdfast_lossless_serving == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.servers }} has differed from the other copies in {{ $labels.keys }}"
+          description: "Test the memory and the disk of that host: see docs/operate/copies.md."
       - alert: HoldfastDeploymentWaiting
         expr: holdfast_deployment_info{state="waiting"} == 1
         for: 15m

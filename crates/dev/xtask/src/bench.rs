@@ -20,6 +20,7 @@ mod peers;
 mod proxies;
 mod release;
 mod replica_set;
+mod replica_work;
 mod report;
 mod scheduled_writer;
 mod sweep;
@@ -64,6 +65,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Instead { workloads: true, .. } => workloads::run(options),
         Instead { release: Some(release), .. } => release::run(options, release),
         Instead { replica_set: true, .. } => replica_set::run(options),
+        Instead { replica_work: true, .. } => replica_work::run(options),
         Instead { overload: true, .. } => overload::run(options),
         Instead { sweep: true, .. } => sweep::run(options),
         Instead { deployed: true, .. } => deployed::run(options),

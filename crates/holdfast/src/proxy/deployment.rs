@@ -6,7 +6,8 @@ use super::{Options, ProxyTls};
 use client::address;
 use connector::Target;
 use driver::{Driver, Mailboxes};
-use proxy::{DeploymentConfig, DeploymentDiscovery, Seeds, Topology};
+use proxy::{DeploymentConfig, DeploymentDiscovery, ReplicaPreference, Seeds, Topology};
+use std::hash::{BuildHasher, RandomState};
 use std::net::TcpListener;
 use std::sync::{Arc, OnceLock};
 
@@ -22,6 +23,11 @@ pub(super) fn run(options: &Options, tls: ProxyTls) -> Result<bool, String> {
         port: options.port,
         maintenance: options.maintenance(),
         is_load_balanced: options.is_load_balanced(),
+        replicas: ReplicaPreference {
+            is_default: options.read_from_replicas,
+            zone: options.availability_zone.clone(),
+            seed: RandomState::new().hash_one(()) as usize,
+        },
     };
     check_port(options)?;
     match identify(options, &config, &tls)? {
@@ -29,8 +35,8 @@ pub(super) fn run(options: &Options, tls: ProxyTls) -> Result<bool, String> {
             super::run_forwarder(options, DeploymentDiscovery::follow(config, name, FORWARDER), tls)
         }
         Some(_) => {
-            let DeploymentConfig { peers: nodes, credentials, .. } = config;
-            let seeds = Seeds { nodes, credentials, is_deployment: true };
+            let DeploymentConfig { peers: nodes, credentials, replicas, .. } = config;
+            let seeds = Seeds { nodes, credentials, is_deployment: true, replicas };
             super::run_relay(options, super::cluster(options, seeds)?, tls)
         }
         None => Ok(true),

@@ -4,6 +4,7 @@ mod backup;
 mod bad_disks;
 mod client_libraries;
 mod cluster_bus;
+mod copies;
 mod declarations;
 mod defaults;
 mod exactly_once;

@@ -27,6 +27,8 @@ pub struct HoldRoute(pub String);
 pub struct ReplicaSetRoute {
     /// `proxy-read-port`, whose clients begin as if they had sent READONLY.
     pub read_port: u16,
+    /// The clients of every port do.
+    pub prefers_replica: bool,
     /// The nearest in-sync replica.
     pub replica: Option<Target>,
     /// How clients and servers use TLS.

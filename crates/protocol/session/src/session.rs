@@ -113,6 +113,8 @@ pub enum Awaited {
     Settings,
     /// This server has verified that its users are those of the deployment.
     Verification,
+    /// This replica is in sync, or has learned its primary's time.
+    Confirmation,
 }
 
 /// The progress that replicas and the AOF must reach to cover a session's last write.

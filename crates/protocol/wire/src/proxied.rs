@@ -80,12 +80,14 @@ pub struct RouteReply {
     pub term: u64,
     /// The host and port of each member that answers this server.
     pub members: Vec<(String, u16)>,
+    /// The address and the availability zone of each replica that can answer reads.
+    pub replicas: Vec<((String, u16), String)>,
 }
 
 impl RouteReply {
     /// Writes it as an array. A later release may append elements.
     pub fn write(&self, reply: &mut Reply<'_>) {
-        reply.array(7);
+        reply.array(8);
         reply.bulk(self.name.as_bytes());
         reply.bulk(self.id.as_bytes());
         reply.integer(self.is_cluster.into());
@@ -94,12 +96,25 @@ impl RouteReply {
         // UPGRADE(0.4): its proxy reads here that the servers share their script cache.
         reply.integer(1);
         write_addresses(&self.members, reply);
+        reply.array(self.replicas.len());
+        for ((host, port), zone) in &self.replicas {
+            reply.array(3);
+            reply.bulk(host.as_bytes());
+            reply.integer((*port).into());
+            reply.bulk(zone.as_bytes());
+        }
     }
 
     /// Reads that array.
     pub fn read(value: &Value) -> Option<Self> {
-        let [name, id, is_cluster, primary, term, _, members, ..] = value.items() else {
+        let [name, id, is_cluster, primary, term, _, members, rest @ ..] = value.items() else {
             return None;
+        };
+        // UPGRADE(0.4): its servers list no replicas.
+        let replicas = rest.first().map_or(&[][..], Value::items);
+        let read_replica = |replica: &Value| match replica.items() {
+            [host, port, zone] => Some((read_address(host, port)?, text(zone)?)),
+            _ => None,
         };
         Some(RouteReply {
             name: text(name)?,
@@ -108,6 +123,7 @@ impl RouteReply {
             primary: read_addresses(primary)?.pop(),
             term: number(term)?,
             members: read_addresses(members)?,
+            replicas: replicas.iter().map(read_replica).collect::<Option<_>>()?,
         })
     }
 }
@@ -123,10 +139,14 @@ fn write_addresses(addresses: &[(String, u16)], reply: &mut Reply<'_>) {
 
 fn read_addresses(value: &Value) -> Option<Vec<(String, u16)>> {
     let read = |address: &Value| match address.items() {
-        [host, port] => Some((text(host)?, u16::try_from(number(port)?).ok()?)),
+        [host, port] => read_address(host, port),
         _ => None,
     };
     value.items().iter().map(read).collect()
+}
+
+fn read_address(host: &Value, port: &Value) -> Option<(String, u16)> {
+    Some((text(host)?, u16::try_from(number(port)?).ok()?))
 }
 
 fn text(value: &Value) -> Option<String> {

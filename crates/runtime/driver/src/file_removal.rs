@@ -40,10 +40,15 @@ fn unlink(path: &Path) -> io::Result<Option<File>> {
 #[cfg(target_os = "linux")]
 fn is_only_handle(file: &File) -> bool {
     use std::os::fd::AsRawFd;
-    // SAFETY: the descriptor is open, and the command takes an integer.
-    let set_lease =
-        |kind: libc::c_int| unsafe { libc::fcntl(file.as_raw_fd(), libc::F_SETLEASE, kind) } == 0;
-    set_lease(libc::F_WRLCK) && set_lease(libc::F_UNLCK)
+    /// The crate `libc` lacks this command for most targets.
+    const F_SETSIG: libc::c_int = 10;
+    // SAFETY: the descriptor is open, and both commands take an integer.
+    let set =
+        |command, value: libc::c_int| unsafe { libc::fcntl(file.as_raw_fd(), command, value) };
+    // If another process opens the file meanwhile, this one gets a signal. SIGIO would be fatal.
+    set(F_SETSIG, libc::SIGURG) == 0
+        && set(libc::F_SETLEASE, libc::F_WRLCK) == 0
+        && set(libc::F_SETLEASE, libc::F_UNLCK) == 0
 }
 
 #[cfg(not(target_os = "linux"))]

@@ -79,6 +79,13 @@ impl Batches {
         }
     }
 
+    /// The policy for a replica's reads: ends the batches up to the one that has been confirmed.
+    pub fn end_through(&mut self, number: u64) {
+        while self.oldest().is_some_and(|batch| batch.number <= number) {
+            self.end_oldest();
+        }
+    }
+
     fn end_oldest(&mut self) {
         if let Some(batch) = self.closed.pop_front() {
             (self.ended, self.bytes) = (batch.number, self.bytes - batch.bytes);
@@ -104,6 +111,11 @@ impl Batches {
     #[inline]
     pub fn is_waiting(&self) -> bool {
         self.last > self.ended
+    }
+
+    /// The number of the last batch that has been opened.
+    pub fn last(&self) -> u64 {
+        self.last
     }
 
     /// The number of the last batch that has ended.

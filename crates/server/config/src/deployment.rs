@@ -39,6 +39,10 @@ pub struct Deployment {
     pub is_witness_only: bool,
     /// `deployment-paused`.
     pub is_paused: bool,
+    /// `deployment-stale-reads`.
+    pub stale_reads: bool,
+    /// `deployment-compare-interval`, in seconds.
+    pub compare_interval: u64,
     /// The directives come from CONFIG SET, so the next process may find them in no configuration.
     /// The state file then keeps them.
     pub is_remembered: bool,
@@ -55,6 +59,8 @@ impl Default for Deployment {
             replace_after: 60,
             is_witness_only: false,
             is_paused: false,
+            stale_reads: false,
+            compare_interval: 3600,
             is_remembered: false,
         }
     }

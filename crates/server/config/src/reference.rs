@@ -6,9 +6,10 @@ const INTRODUCTION: &str = include_str!("reference_introduction.txt");
 /// One line per supported directive: `name | unit or syntax | description`.
 const DESCRIPTIONS: &str = include_str!("descriptions.txt");
 /// The directives that neither Redis nor Valkey has.
-const HOLDFAST_ONLY: [&str; 26] = [
+const HOLDFAST_ONLY: [&str; 28] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
+    "deployment-compare-interval",
     "deployment-host",
     "deployment-name",
     "deployment-paused",
@@ -16,6 +17,7 @@ const HOLDFAST_ONLY: [&str; 26] = [
     "deployment-replace-after",
     "deployment-replicas",
     "deployment-shards",
+    "deployment-stale-reads",
     "deployment-witness-only",
     "lossless",
     "lossless-auto-takeover",

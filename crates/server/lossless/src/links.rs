@@ -1,4 +1,4 @@
-//! A server's connections to its witnesses.
+//! A server's connections to its witnesses, and a replica's for the confirmation of its reads.
 
 use crate::address::Address;
 use crate::message::{Reply, Request};
@@ -11,8 +11,6 @@ use std::net::IpAddr;
 use wire::release::TOO_OLD;
 use wire::request::encode;
 
-/// The high bits of the tokens of witness connections.
-const TOKENS: u64 = 0x7 << 56;
 /// How long connecting, or a reply, may take.
 const TIMEOUT: Span = Span::secs(3);
 /// The first and the longest delay before reconnecting.
@@ -44,7 +42,59 @@ pub trait Requester {
     fn on_disconnect(&mut self, address: &Address);
 }
 
-/// How to connect to witnesses.
+/// One end of connections that each have at most one request in flight, with a reply of one line.
+pub trait Conversation {
+    /// The servers to be connected to.
+    fn peers(&self) -> impl Iterator<Item = &Address>;
+
+    /// Whether it is worth a warning if this server does not answer.
+    fn is_expected(&self, address: &Address) -> bool;
+
+    /// The request to send on an idle connection now, if any.
+    fn next_words(&mut self, address: &Address, now: Instant) -> Option<Vec<String>>;
+
+    /// Takes the reply to that request. Returns false if the line is no valid reply.
+    fn on_line(&mut self, address: &Address, line: &str, now: Instant) -> bool;
+
+    /// A connection has ended, or is about to be closed.
+    fn on_closed(&mut self, address: &Address);
+}
+
+impl<R: Requester> Conversation for R {
+    fn peers(&self) -> impl Iterator<Item = &Address> {
+        self.contacts()
+    }
+
+    fn is_expected(&self, address: &Address) -> bool {
+        self.is_named(address)
+    }
+
+    fn next_words(&mut self, address: &Address, now: Instant) -> Option<Vec<String>> {
+        Some(self.next_request(address, now)?.words(self.presence()))
+    }
+
+    fn on_line(&mut self, address: &Address, line: &str, now: Instant) -> bool {
+        let Some(reply) = line.strip_prefix('+').and_then(Reply::parse) else { return false };
+        self.on_reply(address, reply, now);
+        true
+    }
+
+    fn on_closed(&mut self, address: &Address) {
+        self.on_disconnect(address);
+    }
+}
+
+/// What connections are for. The number is the high byte of their tokens.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum LinkPurpose {
+    /// Requests to the witnesses.
+    #[default]
+    Witness = 0x7,
+    /// A replica's requests for a [`Confirmation`](crate::Confirmation).
+    ReadConfirmation = 0xa,
+}
+
+/// How to connect to other servers.
 #[derive(Clone, Debug, Default)]
 pub struct LinkOptions {
     /// `tls-replication`.
@@ -55,9 +105,10 @@ pub struct LinkOptions {
     pub credentials: Vec<Credentials>,
 }
 
-/// One connection per witness.
+/// One connection per peer.
 #[derive(Debug, Default)]
 pub struct Links {
+    purpose: LinkPurpose,
     links: BTreeMap<Address, Link>,
     options: LinkOptions,
     attempts: u64,
@@ -99,19 +150,27 @@ impl Link {
 }
 
 impl Links {
+    /// Creates a set without connections.
+    pub fn new(purpose: LinkPurpose) -> Self {
+        Links { purpose, ..Links::default() }
+    }
+
     /// Sets the options for later connections.
     pub fn configure(&mut self, options: LinkOptions) {
         self.options = options;
     }
 
-    /// Whether a token is that of a witness connection.
-    pub fn owns_token(token: Token) -> bool {
-        token.0 >> 56 == TOKENS >> 56
-    }
-
-    /// Whether a connection leads to a witness.
-    pub fn owns(&self, conn: ConnId) -> bool {
-        self.links.values().any(|link| link.conn() == Some(conn))
+    /// Whether an event belongs to one of these connections.
+    pub fn owns_event(&self, event: &Event<'_>) -> bool {
+        match *event {
+            Event::Received { conn, .. } | Event::Closed { conn, .. } => {
+                self.links.values().any(|link| link.conn() == Some(conn))
+            }
+            Event::Connected { token, .. }
+            | Event::ConnectFailed { token, .. }
+            | Event::Resolved { token, .. } => token.0 >> 56 == self.purpose as u64,
+            _ => false,
+        }
     }
 
     /// Whether there is no connection, and none is being attempted.
@@ -130,31 +189,30 @@ impl Links {
     }
 
     /// Opens and closes connections as the protocol needs them, and sends its requests.
-    pub fn advance(&mut self, protocol: &mut impl Requester, now: Instant, out: &mut Out) {
+    pub fn advance(&mut self, protocol: &mut impl Conversation, now: Instant, out: &mut Out) {
         self.links.retain(|address, link| {
-            let is_needed = protocol.contacts().any(|contact| contact == address);
+            let is_needed = protocol.peers().any(|contact| contact == address);
             if let Some(conn) = link.conn().filter(|_| !is_needed) {
                 out.close(conn);
             }
             is_needed
         });
-        for address in protocol.contacts().cloned().collect::<Vec<_>>() {
+        for address in protocol.peers().cloned().collect::<Vec<_>>() {
             let link = self.links.entry(address.clone()).or_insert_with(|| Link::new(now));
             let is_due = link.deadline.is_some_and(|deadline| deadline <= now);
             match link.state {
                 State::Closed if is_due => {
                     self.attempts += 1;
                     let (token, LinkOptions { source, tls, .. }) =
-                        (Token(TOKENS | self.attempts), &self.options);
+                        (Token((self.purpose as u64) << 56 | self.attempts), &self.options);
                     let attempt =
                         ConnectAttempt::begin_with(&address.target(), *source, *tls, token, out);
                     (link.state, link.deadline) = (State::Connecting(attempt), Some(now + TIMEOUT));
                 }
                 _ if is_due => self.fail(&address, protocol, "timed out", now, out),
                 State::Open(conn) if link.deadline.is_none() => {
-                    if let Some(request) = protocol.next_request(&address, now) {
+                    if let Some(words) = protocol.next_words(&address, now) {
                         let mut bytes = Vec::new();
-                        let words = request.words(protocol.presence());
                         encode(&words.iter().collect::<Vec<_>>(), &mut bytes);
                         out.queue(conn, &bytes);
                         link.deadline = Some(now + TIMEOUT);
@@ -169,20 +227,20 @@ impl Links {
     fn fail(
         &mut self,
         address: &Address,
-        protocol: &mut impl Requester,
+        protocol: &mut impl Conversation,
         why: &str,
         now: Instant,
         out: &mut Out,
     ) {
         let Some(link) = self.links.get_mut(address) else { return };
-        protocol.on_disconnect(address);
+        protocol.on_closed(address);
         if let Some(conn) = link.conn() {
             out.close(conn);
         }
         // The first failure may be a restart, or a Sentinel's CLIENT KILL.
         if link.retry > FIRST_RETRY
             && link.error.as_deref() != Some(why)
-            && protocol.is_named(address)
+            && protocol.is_expected(address)
         {
             let level = if link.error.is_none() { Level::Warning } else { Level::Verbose };
             out.log(level, format_args!("Lossless witness {address} is unavailable: {why}"));
@@ -209,11 +267,11 @@ impl Links {
 
 /// Events of the driver.
 impl Links {
-    /// Handles an event of a witness connection.
+    /// Handles an event that it [owns](Links::owns_event).
     pub fn handle(
         &mut self,
         event: Event<'_>,
-        protocol: &mut impl Requester,
+        protocol: &mut impl Conversation,
         now: Instant,
         out: &mut Out,
     ) {
@@ -266,7 +324,7 @@ impl Links {
         &mut self,
         conn: ConnId,
         why: CloseReason,
-        protocol: &mut impl Requester,
+        protocol: &mut impl Conversation,
         now: Instant,
         out: &mut Out,
     ) {
@@ -283,7 +341,7 @@ impl Links {
         &mut self,
         conn: ConnId,
         bytes: &[u8],
-        protocol: &mut impl Requester,
+        protocol: &mut impl Conversation,
         now: Instant,
         out: &mut Out,
     ) {
@@ -304,17 +362,16 @@ impl Links {
             link.credentials += 1;
             return self.authenticate(&address, conn, out);
         }
-        let Some(reply) = line.strip_prefix('+').and_then(Reply::parse) else {
+        if !protocol.on_line(&address, &line, now) {
             if line.starts_with("-NOAUTH") || line.starts_with("-NOPERM") {
                 link.credentials = (link.credentials + 1) % (self.options.credentials.len() + 1);
             }
             return self.fail(&address, protocol, &describe(&line), now, out);
-        };
+        }
         if link.error.take().is_some() {
             out.log(Level::Notice, format_args!("Lossless witness {address} is available again"));
         }
         (link.deadline, link.retry) = (None, FIRST_RETRY);
-        protocol.on_reply(&address, reply, now);
     }
 }
 
@@ -364,7 +421,7 @@ mod tests {
         // The first failure is not reported.
         for attempt in 1..=2 {
             let now = Instant(0) + Span::secs(attempt);
-            let (conn, token) = (ConnId(1), Token(TOKENS | attempt));
+            let (conn, token) = (ConnId(1), Token((LinkPurpose::Witness as u64) << 56 | attempt));
             links.advance(&mut reader, now, &mut out);
             links.connected(token, conn, &peer, &mut out);
             links.advance(&mut reader, now, &mut out);

@@ -71,6 +71,8 @@ pub struct Tenure {
 #[derive(Clone, Debug)]
 struct Follower {
     acknowledged: Option<u64>,
+    /// The highest offset that may have been committed before it had acknowledged that offset.
+    committed_without: u64,
     /// The offset that it has to acknowledge next, and since when.
     goal: (u64, Instant),
     /// It reached its last goal quickly.
@@ -84,9 +86,10 @@ struct Follower {
 }
 
 impl Follower {
-    fn new(goal: u64, now: Instant) -> Self {
+    fn new(goal: u64, committed: Option<u64>, now: Instant) -> Self {
         Follower {
             acknowledged: None,
+            committed_without: committed.unwrap_or(0),
             goal: (goal, now),
             is_caught_up: false,
             lost: None,
@@ -153,6 +156,12 @@ impl Tenure {
     /// The offset that every required copy has acknowledged.
     pub fn committed(&self) -> Option<u64> {
         self.committed
+    }
+
+    /// The highest offset that this primary may have committed before a replica had it. Once the
+    /// replica has reached that offset, it has at every instant had all committed writes.
+    pub fn committed_without(&self, copy: CopyId) -> Option<u64> {
+        Some(self.replicas.get(&copy)?.committed_without)
     }
 
     /// The replicas that are in the set, whether or not a pending change succeeds.
@@ -240,6 +249,12 @@ impl Tenure {
         let reached =
             replicated.map_or(facts.acknowledged, |offset| offset.min(facts.acknowledged));
         self.committed = self.committed.max(reached);
+        for follower in self.replicas.values_mut() {
+            if let Some(missed) = self.committed.filter(|_| follower.acknowledged < self.committed)
+            {
+                follower.committed_without = missed;
+            }
+        }
     }
 
     fn track_replicas(&mut self, facts: &Facts<'_>, now: Instant) {
@@ -248,7 +263,7 @@ impl Tenure {
         let has_stalled = gap.0 > time_to_acknowledge(self.lease).0 / 2;
         for replica in facts.replicas {
             let goal = (facts.end, now);
-            let new = Follower::new(facts.end, now);
+            let new = Follower::new(facts.end, self.committed, now);
             let follower = self.replicas.entry(replica.copy).or_insert(new);
             follower.acknowledged = follower.acknowledged.max(replica.acknowledged);
             if follower.lost.take().is_some() || has_stalled {

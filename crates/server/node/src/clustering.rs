@@ -62,6 +62,8 @@ pub(crate) struct ClusterState {
     /// On a replica, the targets of the slots that its primary is migrating. The topology shows
     /// them later, possibly after the first keys have been deleted.
     noted_targets: BTreeMap<u16, NodeId>,
+    /// On a replica, the slots that its shard has lost, until the topology shows that.
+    passed_on: SlotSet,
     /// CLUSTER commands that the control plane is processing, in order for each client.
     pending_commands: Vec<PendingCommand>,
     numbers: u64,
@@ -103,6 +105,7 @@ impl ClusterState {
             has_slots: false,
             shard_slots: SlotSet::default(),
             noted_targets: BTreeMap::new(),
+            passed_on: SlotSet::default(),
             open_slots_end: 0,
             pending_commands: Vec::new(),
             numbers: 0,
@@ -250,6 +253,8 @@ impl ClusterState {
             (self.serves, self.shard_slots) = (topology.serves(), topology.shard_slots());
             let (is_replica, slots) = (topology.me().primary.is_some(), &self.shard_slots);
             self.noted_targets.retain(|slot, _| is_replica && slots.contains(*slot));
+            self.passed_on =
+                if is_replica { self.passed_on.intersection(slots) } else { SlotSet::default() };
         }
         self.topology = Some(topology);
         (before, self.serves)
@@ -268,6 +273,16 @@ impl ClusterState {
     /// The slots of this node or, on a replica, of its primary.
     pub(crate) fn shard_slots(&self) -> &SlotSet {
         &self.shard_slots
+    }
+
+    /// Records the slots that the replication stream takes from this replica's shard, and those
+    /// that it adds.
+    pub(crate) fn note_ownership(&mut self, passed_on: &SlotSet, taken: &SlotSet) {
+        self.passed_on = self.passed_on.union(passed_on).without(taken);
+    }
+
+    pub(crate) fn has_passed_on(&self, slot: u16) -> bool {
+        self.passed_on.contains(slot)
     }
 
     /// When the write lease ends. Without one, that is in the past.

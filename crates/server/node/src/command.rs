@@ -26,7 +26,7 @@ mod wait;
 use crate::node::Node;
 use crate::request::RequestContext;
 use ::config::Extent;
-use ::lossless::is_witness_request;
+use ::lossless::{is_confirmation_request, is_witness_request};
 use authority::discard::Proof;
 use machine::{Action, Out};
 use secrets::Permissions;
@@ -155,6 +155,10 @@ impl Node {
             CommandId::Replconf if is_witness_request(args) => {
                 self.witness_request(args, session, cx)
             }
+            CommandId::Replconf if is_confirmation_request(args) => {
+                self.confirm_reads(args, session, cx)
+            }
+            CommandId::LosslessCompare => self.lossless_compare(session, cx),
             CommandId::Replconf => self.replconf(args, session, cx),
             CommandId::LosslessTakeover => self.lossless_takeover(args, session, cx),
             CommandId::LosslessRecover => self.lossless_recover(&args[2..], session, cx),

@@ -336,6 +336,10 @@ impl LosslessMode {
         self.protocol.tenure()
     }
 
+    pub(crate) fn copy_id(&self) -> CopyId {
+        self.copy.id()
+    }
+
     /// Whether this node's copy is in the in-sync set, as far as it knows.
     pub(crate) fn is_in_sync(&self) -> bool {
         self.protocol.is_listed(self.copy.id())
@@ -647,9 +651,9 @@ impl LosslessMode {
         self.wake();
     }
 
-    /// Whether a connection leads to a witness.
-    pub(crate) fn owns(&self, conn: machine::ConnId) -> bool {
-        self.links.owns(conn)
+    /// Whether an event belongs to a connection to a witness.
+    pub(crate) fn owns(&self, event: &machine::Event<'_>) -> bool {
+        self.links.owns_event(event)
     }
 
     /// Takes the next step of the protocol.

@@ -12,6 +12,7 @@
 //! - The `pub(crate)` methods of [`Node`] in the other files. Each of them either checks for the
 //!   member first, or states the condition under which it is called.
 
+mod comparison;
 mod departure;
 mod deployment_command;
 mod generation;
@@ -23,6 +24,7 @@ mod membership;
 mod pop_hold;
 mod proxied_command;
 mod proxy_subscribers;
+mod replica_reads;
 mod replica_set;
 mod reply_logs;
 mod report;
@@ -37,11 +39,13 @@ mod situation;
 mod users;
 mod witness_links;
 
+use crate::comparison::Comparison;
 use crate::file_owner::{FileIds, FileOwner};
 use crate::lossless_mode::{HeldReplies, LosslessMode};
 use crate::member_profile::MemberProfile;
 use crate::node::Node;
 use crate::proxy_route::ProxyRoute;
+use crate::replica_reads::ReplicaReads;
 use crate::reply_table::ReplyTable;
 use crate::retirements::Retirements;
 use crate::shared_libraries::SharedLibraries;
@@ -82,6 +86,8 @@ struct Member {
     lossless: LosslessMode,
     held: HeldReplies,
     witness: WitnessService,
+    replica_reads: ReplicaReads,
+    comparison: Comparison,
 
     // Proxies and their clients.
     proxy_route: ProxyRoute,
@@ -145,6 +151,8 @@ impl Member {
             lossless: LosslessMode::new(seed.rotate_left(17)),
             held: HeldReplies::default(),
             witness: WitnessService::new(path, file_ids.next(), submit, Rng::new(!seed).next_u64()),
+            replica_reads: ReplicaReads::default(),
+            comparison: Comparison::new(Rng::new(seed.rotate_left(53)).next_u64()),
             proxy_route: ProxyRoute::new(setup.forwarder),
             reply_table: ReplyTable::default(),
             retirements: Retirements::default(),
@@ -154,6 +162,12 @@ impl Member {
             trust_code: TrustCode::new(config),
             libraries: SharedLibraries::default(),
         })
+    }
+
+    /// Applies the configuration to the components that connect to other servers.
+    fn configure(&mut self, config: &Config) {
+        self.lossless.configure(config);
+        self.replica_reads.configure(config.witness_link_options());
     }
 }
 
@@ -181,7 +195,7 @@ impl Node {
             let name = shard_replica::primary_name(target, node_id.as_deref());
             member.lossless.upstream_mut().follow(name, false);
         }
-        member.lossless.configure(&self.config);
+        member.configure(&self.config);
         self.member.member = Some(member);
     }
 }

@@ -515,6 +515,7 @@ impl Node {
             || self.long_writes.is_on()
             || self.member.is_handing_over()
             || self.member.holds_pops()
+            || self.confirms_reads()
             || self.notifies_overwrites()
             || self.is_importing()
             || self.slot_pause.is_on()

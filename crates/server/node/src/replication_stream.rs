@@ -67,6 +67,8 @@ pub(crate) struct ReplicationStream {
     last_write_offset: u64,
     /// The offset at which the last write begins that this process has accepted as a primary.
     last_own_write: Option<u64>,
+    /// A script of this process has kept a write from the replicas.
+    has_omitted_writes: bool,
     /// The chunk being applied contains a write.
     changing: bool,
     /// Since when the backlog has had no reader.
@@ -104,6 +106,7 @@ impl ReplicationStream {
             suspended: None,
             last_write_offset: 0,
             last_own_write: None,
+            has_omitted_writes: false,
             changing: false,
             unused_since: None,
             group: Group::default(),

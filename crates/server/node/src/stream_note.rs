@@ -19,6 +19,7 @@ const RENAMED: &[u8] = b"renamed ";
 const MIGRATION: &[u8] = b"migration ";
 const SLOTS: &[u8] = b"slots ";
 const LONG_WRITE: &[u8] = b"long-write ";
+const COMPARE: &[u8] = b"compare ";
 
 /// One note, with the payload that its component reads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,6 +44,8 @@ pub(crate) enum StreamNote<'n> {
     Slots(&'n [u8]),
     /// Announces a long write: its database and request in RESP. Empty when the write has ended.
     LongWrite(&'n [u8]),
+    /// A step of the comparison of the copies.
+    Compare(&'n [u8]),
     /// A change of the script cache, including [`SCRIPT_PREFIX`].
     Script(&'n [u8]),
 }
@@ -61,6 +64,7 @@ impl<'n> StreamNote<'n> {
             text if let Some(rest) = text.strip_prefix(MIGRATION) => Self::Migration(rest),
             text if let Some(rest) = text.strip_prefix(SLOTS) => Self::Slots(rest),
             text if let Some(rest) = text.strip_prefix(LONG_WRITE) => Self::LongWrite(rest),
+            text if let Some(rest) = text.strip_prefix(COMPARE) => Self::Compare(rest),
             text if text.starts_with(SCRIPT_PREFIX) => Self::Script(text),
             text => Self::ReplacePrimary(ReplacementRequest::parse(str::from_utf8(text).ok()?)?),
         })
@@ -79,6 +83,7 @@ impl<'n> StreamNote<'n> {
             Self::Migration(payload) => [MIGRATION, payload].concat(),
             Self::Slots(payload) => [SLOTS, payload].concat(),
             Self::LongWrite(payload) => [LONG_WRITE, payload].concat(),
+            Self::Compare(payload) => [COMPARE, payload].concat(),
             Self::Script(text) => text.to_vec(),
         }
     }

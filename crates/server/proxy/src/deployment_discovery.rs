@@ -7,6 +7,7 @@
 mod peers;
 
 use crate::forwarder::CredentialsRejected;
+use crate::reads::ReplicaPreference;
 use connector::{
     ClientsMoved, Credentials, DRAIN_TIME, MoveClients, ReplicaSetRoute, Route, RouteTls, Target,
 };
@@ -33,6 +34,8 @@ pub struct DeploymentConfig {
     /// A job worker may use this proxy together with others, so the primary has to hold the
     /// blocking pops before the process stops.
     pub is_load_balanced: bool,
+    /// How the proxy uses the replicas.
+    pub replicas: ReplicaPreference,
 }
 
 /// What the servers have said about their deployment.
@@ -60,6 +63,8 @@ struct Following {
     id: String,
     /// `Some(None)`: the forwarder has been told to wait for a primary.
     primary: Option<Option<Target>>,
+    /// The replica for reads.
+    replica: Option<Target>,
     is_rejected: bool,
     is_stopping: bool,
 }
@@ -89,6 +94,7 @@ impl DeploymentDiscovery {
             name,
             id: String::new(),
             primary: None,
+            replica: None,
             is_rejected: false,
             is_stopping: false,
         };
@@ -199,7 +205,9 @@ impl Following {
         let is_current = |server: &Target| self.primary.iter().flatten().any(|own| own == server);
         let is_vacant =
             peers.answers().any(|(server, reply)| self.is_member(reply) || is_current(server));
-        let primary = match self.best(peers).cloned() {
+        let best = self.best(peers).cloned();
+        let replica = best.as_ref().and_then(|best| nearest_replica(best, &config.replicas));
+        let primary = match best {
             Some(best) => {
                 peers.set_members(&best, out);
                 (self.name, self.id) = (best.name.clone(), best.id.clone());
@@ -210,7 +218,7 @@ impl Following {
             // The clients may still reach the primary, for example with another password.
             None => return,
         };
-        if self.primary.is_none() {
+        if std::mem::replace(&mut self.replica, replica) != self.replica || self.primary.is_none() {
             self.describe(config, out);
         }
         if self.primary.replace(primary.clone()) == Some(primary.clone()) {
@@ -235,9 +243,20 @@ impl Following {
     fn describe(&self, config: &DeploymentConfig, out: &mut Out) {
         let (listens, connects) = (config.listens_with_tls, config.connects_with_tls);
         let tls = RouteTls::Separate { listens, connects };
-        let route = ReplicaSetRoute { read_port: 0, replica: None, tls };
+        let route = ReplicaSetRoute {
+            read_port: 0,
+            prefers_replica: config.replicas.is_default,
+            replica: self.replica.clone(),
+            tls,
+        };
         out.send_message(self.forwarder, Box::new(route));
     }
+}
+
+fn nearest_replica(reply: &RouteReply, preference: &ReplicaPreference) -> Option<Target> {
+    let replicas = reply.replicas.iter().cloned();
+    let replicas = replicas.map(|((host, port), zone)| (Target { host, port }, zone));
+    preference.order(replicas.collect()).into_iter().next()
 }
 
 fn target_of(reply: &RouteReply) -> Option<Target> {

@@ -37,5 +37,6 @@ pub use deployment_discovery::{DeploymentConfig, DeploymentDiscovery, Topology};
 pub use discovery::{DiscoveryConfig, PrimaryDiscovery};
 pub use forwarder::{CLOSE_TIMEOUT, CloseClients, Forwarder, Setup};
 pub use migration_markers::MigrationMarkers;
+pub use reads::ReplicaPreference;
 pub use relay::Relay;
 pub use relay::config::{BackendConfig, Frontend, Seeds, Setup as RelaySetup};

@@ -392,7 +392,12 @@ impl Bench {
 
     /// Its route leads to a replica set, and it has connected one client.
     fn into_replica_set(mut self) -> Self {
-        let route = ReplicaSetRoute { read_port: 0, replica: None, tls: RouteTls::Off };
+        let route = ReplicaSetRoute {
+            read_port: 0,
+            prefers_replica: false,
+            replica: None,
+            tls: RouteTls::Off,
+        };
         self.call(Event::Message { from: Address(0), message: Box::new(route) });
         self.accept(CLIENT);
         self.connect(SERVER);

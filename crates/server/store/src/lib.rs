@@ -7,6 +7,7 @@
 pub mod access;
 pub mod aof;
 pub mod command;
+pub mod comparison;
 mod cow_accounting;
 pub mod defrag;
 pub mod digest;

@@ -89,6 +89,13 @@ impl SlotCopy {
         last.wrapping_add(1)
     }
 
+    /// Copies one key again, whose forwarded writes have been undone.
+    pub fn copy_again(keyspace: &Keyspace, db: u32, key: &[u8], records: &mut Records) {
+        if let Some(entry) = keyspace.find(db, key) {
+            records.push(db, entry);
+        }
+    }
+
     /// Call this before a command writes several keys. If only some of them are covered, copies the
     /// others, so that the command can be forwarded.
     pub fn gather(&mut self, keyspace: &Keyspace, keys: &[&[u8]]) -> Records {

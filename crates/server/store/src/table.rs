@@ -152,6 +152,12 @@ impl<'a> EntryRef<'a> {
     fn has_only_expired_fields(self, now: u64) -> bool {
         crate::hash::ExpiringRef::of(self.view()).is_some_and(|hash| hash.is_expired(now))
     }
+    /// Whether the key or one of its fields exists at the time `from`, and has expired at `to`.
+    pub fn expires_between(self, from: u64, to: u64) -> bool {
+        let fields =
+            |at| crate::hash::ExpiringRef::of(self.view()).map(|all| all.count_expired(at));
+        self.expires().is_some_and(|at| (from..to).contains(&at)) || fields(from) != fields(to)
+    }
     /// The 24 bits of LRU clock or LFU counter.
     #[inline]
     pub fn access(self) -> u32 {

@@ -5,6 +5,7 @@
 //! and then does only what is still missing. `holdfast cluster create` uses it too.
 
 mod command;
+mod compare;
 mod conversion;
 mod declaration;
 mod disable;

@@ -69,6 +69,34 @@ pub struct Witness {
     pub state: String,
 }
 
+/// The last difference that a comparison of a shard's copies has found.
+#[derive(Clone, Debug)]
+pub struct Difference {
+    /// The outvoted servers, or else all copies.
+    pub servers: String,
+    /// The first keys that differed.
+    pub keys: String,
+    /// A majority has outvoted those servers, which resync.
+    pub is_repaired: bool,
+    /// No majority has agreed, and no later comparison has found the copies equal.
+    pub is_unresolved: bool,
+    /// The seconds since it was found.
+    pub age_secs: u64,
+}
+
+impl Difference {
+    /// `None` if the server has learned of none since its start.
+    pub fn read(info: &Info) -> Option<Difference> {
+        Some(Difference {
+            servers: info.field("lossless_difference_servers")?.into(),
+            keys: info.field("lossless_difference_keys")?.into(),
+            is_repaired: info.field("lossless_difference_repaired") == Some("1"),
+            is_unresolved: info.field("lossless_copies_differ") == Some("1"),
+            age_secs: info.number("lossless_difference_age_sec")?,
+        })
+    }
+}
+
 impl State {
     const ALL: [State; 6] =
         [State::Off, State::Ok, State::Degraded, State::Blocked, State::Lost, State::Unguarded];

@@ -71,6 +71,9 @@ pub(crate) struct Instead {
     /// Compare a replica set with a Valkey primary and two replicas, also behind HAProxy
     #[arg(long, conflicts_with_all = ["acl", "tls", "connections"])]
     pub(crate) replica_set: bool,
+    /// Measure the CPU time of reads on replicas, and of the comparison of copies
+    #[arg(long, conflicts_with_all = ["acl", "tls"])]
+    pub(crate) replica_work: bool,
     /// Measure how long other clients wait while one client overloads a deployment, or Valkey
     #[arg(long, conflicts_with_all = ["acl", "tls", "connections"])]
     pub(crate) overload: bool,

@@ -335,6 +335,7 @@ pub enum CommandId {
     LatencyReset,
     Lolwut,
     Lossless,
+    LosslessCompare,
     LosslessForget,
     LosslessHelp,
     LosslessRecover,

@@ -10,6 +10,13 @@ const ALWAYS_PROTECTED: &str = "a deployment is always protected, so remove this
 
 /// Deployments.
 pub(super) const ROWS: &[Directive] = &[
+    supported(
+        "deployment-compare-interval",
+        Kind::Int(0, INT),
+        "3600",
+        slot!(deployment.compare_interval),
+    )
+    .shared(),
     supported("deployment-host", Kind::Special(host), "", slot!(deployment.host))
         .local(Local::Declaration),
     supported("deployment-name", Kind::Special(name), "", slot!(deployment.name))
@@ -24,6 +31,7 @@ pub(super) const ROWS: &[Directive] = &[
         .local(Local::Declaration),
     supported("deployment-shards", Kind::Int(1, 500), "1", slot!(deployment.shards))
         .local(Local::Declaration),
+    supported("deployment-stale-reads", Kind::Bool, "no", slot!(deployment.stale_reads)).shared(),
     supported("deployment-witness-only", Kind::Bool, "no", slot!(deployment.is_witness_only))
         .local(Local::Declaration),
     supported("proxy-drain-timeout", Kind::Int(0, 3600), "6", slot!(process.drain_timeout))

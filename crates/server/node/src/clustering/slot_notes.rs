@@ -190,6 +190,17 @@ impl ClusterState {
                 Note::Slot(slot, SlotState::Migrating(to)) => {
                     _ = self.noted_targets.insert(slot, to);
                 }
+                Note::Slot(slot, SlotState::Assigned(owner)) => {
+                    self.noted_targets.remove(&slot);
+                    let is_own = self.topology.as_ref().is_some_and(|topology| {
+                        topology.node(owner).is_some_and(|node| node.shard == topology.me().shard)
+                    });
+                    if is_own {
+                        self.passed_on.remove(slot);
+                    } else if self.shard_slots.contains(slot) {
+                        self.passed_on.insert(slot);
+                    }
+                }
                 Note::Slot(slot, _) => _ = self.noted_targets.remove(&slot),
                 Note::Clear => self.noted_targets.clear(),
             }

@@ -10,10 +10,12 @@ use crate::request::RequestContext;
 use config::Extent;
 use machine::{Action, Crash, Span};
 use session::Session;
+use store::command::Request;
 use store::digest::Digest;
 use store::rdb::payload;
 use store::table::EntryRef;
 use store::value::{NewEntryValue, View};
+use wire::command;
 use wire::number;
 use wire::reply::Reply;
 
@@ -55,6 +57,8 @@ const HELP: &[&str] = &[
     "    Return an error reply with this text.",
     "LOADAOF",
     "    Replace the dataset with the contents of the append-only file.",
+    "LOCAL-WRITE <command> [<arg> ...]",
+    "    Run a command on this server's data, and hide it from the replicas and the AOF.",
     "LOG <message>",
     "    Write a line to the log.",
     "OBJECT <key>",
@@ -116,9 +120,31 @@ impl Node {
             (b"replybuffer", [name, _]) if name.eq_ignore_ascii_case(b"resizing") => {
                 Reply::new(cx.buffer, session.protocol).ok();
             }
+            (b"local-write", [_, ..]) => self.write_locally(words, session, cx),
             (b"populate", _) => self.populate(words, session, cx),
             _ => self.debug_answer(args[1], &word, words, session, cx),
         }
+    }
+
+    /// Changes the data as a bug or a bad memory chip would, to test the comparison of copies.
+    fn write_locally(&mut self, args: &[&[u8]], session: &Session, cx: &mut RequestContext<'_>) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let spec = command::lookup(args[0]).map(|spec| {
+            args.get(1).and_then(|word| command::lookup_sub(spec, word)).unwrap_or(spec)
+        });
+        let spec = spec.filter(|spec| spec.accepts(args.len()));
+        let Some((spec, handler)) =
+            spec.zip(spec.and_then(|spec| store::command::handler(spec.id)))
+        else {
+            return reply.error("ERR LOCAL-WRITE needs a valid command on keys");
+        };
+        let key = args.get(usize::from(spec.first_key)).copied().unwrap_or_default();
+        let request = Request { args, hash: self.data.keyspace.hash(key), bodies: &[] };
+        let (db_slot, thresholds) =
+            (self.data.db_slot(session.db, key), &self.config.memory.thresholds);
+        handler(&mut self.data.context(db_slot, cx.now, cx.stamp, thresholds, reply), &request);
+        self.data.effects.take(&mut self.data.encoded);
+        self.data.block = None;
     }
 
     /// Runs the subcommands that reply immediately.

@@ -1,5 +1,6 @@
 //! REPLICAOF, FAILOVER, REPLCONF, PSYNC, SYNC, ROLE and the replication section of INFO.
 
+use crate::comparison::REPORT_OPTION;
 use crate::node::Node;
 use crate::recovery::REFUSAL_HINT;
 use crate::request::RequestContext;
@@ -145,6 +146,9 @@ impl Node {
         match args {
             // UPGRADE(0.4): its in-sync replicas send their record.
             [_, b"shard", _] => return Reply::new(cx.buffer, session.protocol).ok(),
+            [_, REPORT_OPTION, words @ ..] if session.modes.replica => {
+                return self.take_digest_report(session.conn, words);
+            }
             [_, b"primary-id", id] => return self.verify_node_id(id, session, cx),
             [_, b"group", id] => {
                 if self.verify_group(id, session, cx) {

@@ -247,7 +247,12 @@ impl Node {
     pub(super) fn rescue_saved(&mut self, now: Now, out: &mut Out) {
         match self.rescue.saved(&self.config, out) {
             Some(Purpose::LateReplica) => self.primary_link.accept_loss(now.mono),
-            Some(Purpose::Overruled | Purpose::Demoted | Purpose::DemotedByOperator) => {
+            Some(
+                Purpose::Overruled
+                | Purpose::Demoted
+                | Purpose::DemotedByOperator
+                | Purpose::Outvoted,
+            ) => {
                 self.primary_link.retry_now(now.mono);
             }
             _ => {}

@@ -148,7 +148,7 @@ impl Node {
 
     /// Applies the text of markers that comes from the primary or the AOF.
     pub(super) fn apply_marker_text(&mut self, text: &str, now: Now, out: &mut Out) {
-        let Some(clustering) = &self.clustering else { return };
+        let Some(clustering) = &mut self.clustering else { return };
         let given = self.slot_markers.given().map(|job| job.slots.clone()).unwrap_or_default();
         let taken = self.slot_markers.get().taken_slots();
         self.slot_markers.apply(text, &mut self.data.keyspace);
@@ -158,6 +158,7 @@ impl Node {
         let markers = self.slot_markers.get();
         let passed_on = Box::new(given.intersection(&markers.dropped));
         let taken = Box::new(markers.taken_slots().without(&taken));
+        clustering.note_ownership(&passed_on, &taken);
         clustering.send_to_control_plane(ToCluster::Ownership { passed_on, taken }, out);
         self.sync_markers(now, out);
     }

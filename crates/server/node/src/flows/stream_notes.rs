@@ -20,6 +20,7 @@ impl Node {
                 table.messages_mut().apply_note(text);
             }
             StreamNote::LongWrite(text) => self.expect_long_write(text, now, out),
+            StreamNote::Compare(text) => self.apply_comparison_note(text, now, out),
             _ => {}
         }
     }
@@ -50,7 +51,7 @@ impl Node {
             StreamNote::BeginGroup | StreamNote::EndGroup(_) => {}
             // These are out of date in an AOF.
             StreamNote::ReplacePrimary(_) | StreamNote::Takeover(_) => {}
-            StreamNote::Messages(_) | StreamNote::LongWrite(_) => {}
+            StreamNote::Messages(_) | StreamNote::LongWrite(_) | StreamNote::Compare(_) => {}
         }
     }
 }

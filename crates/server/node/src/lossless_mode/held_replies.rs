@@ -1,7 +1,8 @@
 //! Holds replies until the writes that they depend on are committed.
 //!
 //! A reply waits behind an output barrier for the last [batch](authority::commit) that it has
-//! written or read.
+//! written or read. On a replica, a batch has the reads of one iteration, and waits for the
+//! primary's [confirmation](crate::replica_reads).
 
 use super::expiry_window::ExpiryWindow;
 use super::replica_work::ReplicaWork;
@@ -35,6 +36,10 @@ pub(crate) struct HeldReplies {
     readers: Vec<ConnId>,
     /// The replication offset at the end of the last iteration.
     end: u64,
+    /// The offset at this primary's election.
+    inherited_offset: u64,
+    /// On a replica, the offset at the first read of this iteration.
+    first_read_offset: u64,
     /// The most bytes that were recently uncommitted at once, and when.
     burst: (u64, Instant),
     /// When the last iteration ended.
@@ -58,6 +63,8 @@ impl Default for HeldReplies {
             history_note: 0,
             readers: Vec::new(),
             end: 0,
+            inherited_offset: 0,
+            first_read_offset: 0,
             burst: (0, Instant(0)),
             last_iteration: Instant(0),
             resumed: Instant(0),
@@ -80,9 +87,15 @@ impl HeldReplies {
     /// Starts or continues holding replies. Any data may be uncommitted, up to offset `end`.
     pub(crate) fn begin(&mut self, end: u64) {
         (self.is_on, self.end) = (true, end);
+        self.inherited_offset = end;
         self.replica_work = ReplicaWork::default();
         self.expiry = ExpiryWindow::default();
         self.record_change();
+    }
+
+    /// The offset up to which earlier primaries may have committed.
+    pub(crate) fn inherited_offset(&self) -> u64 {
+        self.inherited_offset
     }
 
     /// Records a client's write to one key, or to any (`None`). Returns its batch.
@@ -198,6 +211,32 @@ impl HeldReplies {
     /// A client has disconnected.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.readers.retain(|reader| *reader != conn);
+    }
+}
+
+/// The reads of a replica.
+impl HeldReplies {
+    /// Records a read of the data at this replication offset. Returns its batch.
+    pub(crate) fn record_replica_read(&mut self, offset: u64) -> u64 {
+        if !self.batches.is_open() {
+            self.first_read_offset = offset;
+        }
+        self.batches.open()
+    }
+
+    /// Closes the iteration's batch, at the oldest data that its reads have seen.
+    pub(crate) fn close_replica_batch(&mut self, now: Instant) {
+        self.batches.close(self.first_read_offset, now);
+    }
+
+    pub(crate) fn last_batch(&self) -> u64 {
+        self.batches.last()
+    }
+
+    /// Releases the batches up to this one.
+    pub(crate) fn release_through(&mut self, batch: u64, out: &mut Out) {
+        self.batches.end_through(batch);
+        out.committed(self.batches.ended());
     }
 }
 

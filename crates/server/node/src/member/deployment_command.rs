@@ -237,7 +237,7 @@ impl Node {
             self.config.lossless.set_addresses(witnesses.iter());
             self.member.get_mut().lossless.step_down();
         }
-        self.member.get_mut().lossless.configure(&self.config);
+        self.member.get_mut().configure(&self.config);
     }
 
     /// Takes the witnesses of another member's shard, if this server has none. A restart loses the

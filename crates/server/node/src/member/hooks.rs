@@ -7,7 +7,6 @@
 use super::{Member, OptionalMember};
 use crate::node::Node;
 use deployment::Manager;
-use lossless::Links;
 use machine::{CloseReason, ConnId, Event, FileError, FileOutput, Instant, Now, Out, Ticket};
 
 impl OptionalMember {
@@ -16,17 +15,19 @@ impl OptionalMember {
         let Some(member) = self.member.as_deref_mut() else { return };
         #[rustfmt::skip]
         let Member {
-            lossless, held, witness, changes, verification, libraries,
+            lossless, held, witness, changes, verification, libraries, replica_reads,
             // Handled by `on_resumable_closed`.
             reply_table: _, retirements: _,
             // These store no client's connection.
             profile: _, manager: _, reliance: _, trust_code: _, user_handover: _, proxy_route: _,
+            comparison: _,
         } = member;
         changes.forget(conn);
         libraries.forget(conn);
         verification.forget(conn);
         lossless.forget_client(conn);
         held.forget(conn);
+        replica_reads.forget(conn);
         witness.closed(conn, why);
     }
 
@@ -36,9 +37,9 @@ impl OptionalMember {
     pub(crate) fn deadline(&self, has_yielded_script: bool) -> Option<Instant> {
         #[rustfmt::skip]
         let Member {
-            lossless, manager, proxy_route, changes, verification,
+            lossless, manager, proxy_route, changes, verification, replica_reads,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
-            held: _, reply_table: _, retirements: _,
+            held: _, reply_table: _, retirements: _, comparison: _,
             // Their timeouts are checked whenever the manager polls.
             libraries: _, user_handover: _,
             // These have no timeout.
@@ -53,28 +54,22 @@ impl OptionalMember {
             proxy_route.deadline(),
             changes.deadline(),
             verification.deadline(),
+            if replica_reads.has_ready() { Some(Instant(0)) } else { replica_reads.deadline() },
         ])
     }
 
-    /// Whether an event belongs to a connection to a witness, or to one of the manager's.
+    /// Whether an event belongs to one of the member's own connections or jobs.
     #[inline]
     pub(crate) fn owns(&self, event: &Event<'_>) -> bool {
         let Some(member) = &self.member else { return false };
-        member.is_witness_event(event) || member.is_manager_event(event)
+        member.lossless.owns(event)
+            || member.is_manager_event(event)
+            || member.replica_reads.owns(event)
+            || matches!(event, Event::JobDone { ticket, .. } if member.comparison.awaits(*ticket))
     }
 }
 
 impl Member {
-    fn is_witness_event(&self, event: &Event<'_>) -> bool {
-        match *event {
-            Event::Received { conn, .. } | Event::Closed { conn, .. } => self.lossless.owns(conn),
-            Event::Connected { token, .. }
-            | Event::ConnectFailed { token, .. }
-            | Event::Resolved { token, .. } => Links::owns_token(token),
-            _ => false,
-        }
-    }
-
     fn is_manager_event(&self, event: &Event<'_>) -> bool {
         match *event {
             Event::Received { conn, .. } | Event::Closed { conn, .. } => self.manager.owns(conn),
@@ -91,9 +86,13 @@ impl Node {
     #[cold]
     pub(crate) fn on_member_event(&mut self, event: Event<'_>, now: Now, out: &mut Out) {
         let member = self.member.get_mut();
-        if member.is_witness_event(&event) {
+        if member.lossless.owns(&event) {
             member.lossless.on_link_event(event, now.mono, out);
             self.update_gates();
+        } else if member.replica_reads.owns(&event) {
+            member.replica_reads.on_link_event(event, now.mono, out);
+        } else if let Event::JobDone { result, .. } = event {
+            self.on_range_digested(result, now, out);
         } else {
             member.manager.handle(&event, now.mono, out);
         }
@@ -104,6 +103,7 @@ impl Node {
         if !self.member.is_absent() {
             self.time_out_held_replies(now, out);
             self.tick_reply_logs(now);
+            self.tick_comparison(now, out);
             self.member.get_mut().proxy_route.expire_pop_hold(now.mono);
         }
     }

@@ -101,7 +101,7 @@ impl Node {
             self.ensure_member();
         }
         if !self.member.is_absent() {
-            self.member.get_mut().lossless.configure(&self.config);
+            self.member.get_mut().configure(&self.config);
             self.configure_deployment(true, out);
         }
     }
@@ -322,6 +322,7 @@ impl Node {
             self.advance_handover(now, out);
         }
         self.run_verified(now, out);
+        self.run_postponed_reads(now, out);
     }
 
     #[cold]

@@ -169,6 +169,9 @@ impl Node {
             is_cluster: self.clustering.is_some(),
             primary: primary.as_ref().map(parts),
             members: self.peer_reports().map(|(address, _)| parts(address)).collect(),
+            replicas: Vec::from_iter(
+                self.readable_replicas(cx.now.mono).map(|(at, zone)| (parts(&at), zone.into())),
+            ),
             term: term.unwrap_or(0),
         };
         route.write(&mut Reply::new(cx.buffer, session.protocol));

@@ -133,7 +133,7 @@ impl Node {
             self.member
                 .get_mut()
                 .proxy_route
-                .describe(ReplicaSetRoute { read_port, replica, tls }, out);
+                .describe(ReplicaSetRoute { read_port, prefers_replica: false, replica, tls }, out);
         }
         let name = &self.config.deployment.name;
         let private_only = self.config.admission.is_private_only();
@@ -164,12 +164,7 @@ impl Node {
             return Some(own.target());
         }
         let (host, zone) = (&self.config.deployment.host, &self.config.cluster.announce.zone);
-        let replicas = self.peer_reports().filter(|(address, peer)| {
-            let is_fit = peer.lossless.is_in_sync
-                && peer.replication.is_linked
-                && peer.lossless.sickness.is_none();
-            peer.replication.is_replica && is_fit && **address != own
-        });
+        let replicas = self.readable_peers(own.clone());
         let distance = |(address, peer): &(&Address, &Report)| {
             let is_same_host =
                 address.host() == own.host() || !host.is_empty() && peer.directives.host == *host;
@@ -177,6 +172,25 @@ impl Node {
             (!is_same_host, peer.directives.zone != *zone, **address < own)
         };
         replicas.min_by_key(distance).map(|(address, _)| address.target())
+    }
+
+    /// The replicas that can answer reads, other than the server at `own`.
+    fn readable_peers(&self, own: Address) -> impl Iterator<Item = (&Address, &Report)> {
+        self.peer_reports().filter(move |(address, peer)| {
+            let is_fit = peer.lossless.is_in_sync
+                && peer.replication.is_linked
+                && peer.lossless.sickness.is_none();
+            peer.replication.is_replica && is_fit && **address != own
+        })
+    }
+
+    /// The same including this server, each with its availability zone. Only for a replica set.
+    pub(super) fn readable_replicas(&self, now: Instant) -> impl Iterator<Item = (Address, &str)> {
+        let own = self.identity().filter(|_| self.clustering.is_none()).map(|own| own.address);
+        let peers = own.clone().into_iter().flat_map(|own| self.readable_peers(own));
+        let peers = peers.map(|(address, peer)| (address.clone(), peer.directives.zone.as_str()));
+        let own = own.filter(|_| self.is_in_sync_replica(now));
+        peers.chain(own.map(|own| (own, self.config.cluster.announce.zone.as_str())))
     }
 
     /// Where this server's proxy port leads, and that primary's term.

@@ -254,10 +254,17 @@ impl Node {
     pub(crate) fn release_replies(&mut self, now: Now, out: &mut Out) {
         if self.member.held().is_some() {
             self.commit_batches(now, out);
-        } else if self.member.is_enrolled() {
+        } else if !self.member.is_absent() {
+            self.advance_replica(now, out);
+        }
+    }
+
+    fn advance_replica(&mut self, now: Now, out: &mut Out) {
+        if self.member.is_enrolled() {
             let situation = self.situation(now);
             self.member.get_mut().lossless.acknowledge(&situation);
         }
+        self.advance_replica_reads(now, out);
     }
 
     fn commit_batches(&mut self, now: Now, out: &mut Out) {

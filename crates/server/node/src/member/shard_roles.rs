@@ -130,6 +130,7 @@ impl Node {
         if self.member.is_enrolled() {
             self.ensure_backlog();
             self.stream.mark_synced();
+            self.take_over_reads(out);
             self.member.get_mut().held.begin(self.stream.end());
             out.hold_writes(true);
             self.member.wake_shard();

@@ -1,7 +1,7 @@
 //! The node's state, as the lossless protocol and INFO need it.
 
 use crate::clustering::ClusterState;
-use crate::lossless_mode::{AofIds, InfoContext, LinkState, Situation};
+use crate::lossless_mode::{AofIds, HeldReplies, InfoContext, LinkState, Situation};
 use crate::node::Node;
 use authority::mode::Requirement;
 use authority::restart::StartupData;
@@ -43,7 +43,7 @@ impl Node {
             last_write: self.last_write_offset(),
             join_offset: clustering.map_or(0, |state| state.open_slots_offset(&self.replica_links)),
             min_replicas: self.min_replicas(),
-            has_held_replies: self.member.get().held.is_waiting()
+            has_held_replies: self.member.held().is_some_and(HeldReplies::is_waiting)
                 || clustering.is_some_and(ClusterState::awaits_commit),
             needs_shard: self.requirement() == Requirement::Shard,
             may_found: self.may_found_shard(now.mono),
@@ -163,6 +163,9 @@ impl Node {
             line("lossless", &"off");
         } else {
             self.member.get().lossless.info(&self.lossless_context(now), line);
+            if self.member.is_enrolled() {
+                self.member.get().comparison.info(now, line);
+            }
         }
     }
 

@@ -39,7 +39,7 @@ impl Node {
         if was_reading && !self.member.is_reading() {
             self.resume_membership(now, out);
             self.show_mode();
-            self.member.get_mut().lossless.configure(&self.config);
+            self.member.get_mut().configure(&self.config);
             self.drop_unused_member();
         }
         match done {
@@ -78,7 +78,7 @@ impl Node {
             self.stream.mark_unsynced();
         }
         self.member.get_mut().lossless.start(data, out);
-        self.member.get_mut().lossless.configure(&self.config);
+        self.member.get_mut().configure(&self.config);
         self.advance_lossless(now, out);
     }
 

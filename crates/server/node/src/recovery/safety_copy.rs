@@ -40,6 +40,8 @@ pub(crate) enum Purpose {
     Released,
     /// A lossless shard has continued from a copy that may lack some of this one's writes.
     Overruled,
+    /// This copy differs from most copies of its shard.
+    Outvoted,
     /// An asynchronous primary has been replaced by a replica that may lack some of its writes.
     Demoted,
     /// The same, by an operator or a script. They may do that often, and may mean to discard the
@@ -52,7 +54,11 @@ impl Purpose {
     fn blocks_resync(self) -> bool {
         matches!(
             self,
-            Purpose::RepointedReplica | Purpose::LostSlots | Purpose::Overruled | Purpose::Demoted
+            Purpose::RepointedReplica
+                | Purpose::LostSlots
+                | Purpose::Overruled
+                | Purpose::Demoted
+                | Purpose::Outvoted
         )
     }
 }
@@ -154,7 +160,8 @@ impl SafetyCopy {
         let purpose = self.wanted?;
         let is_retry = self.retry_at.is_some() && purpose.blocks_resync();
         // A server without persistence may have no disk that it can write to.
-        let is_optional = purpose == Purpose::Demoted && !config.is_persistent();
+        let is_optional =
+            matches!(purpose, Purpose::Demoted | Purpose::Outvoted) && !config.is_persistent();
         if is_retry && (is_optional || config.replica.accept_empty_primary) {
             (self.wanted, self.retry_at) = (None, None);
             return None;
@@ -198,6 +205,7 @@ impl SafetyCopy {
                 return Some(purpose);
             }
             Purpose::DemotedByOperator => "this former primary's data",
+            Purpose::Outvoted => "the data that differs from the other copies",
             Purpose::AcceptedWrites => "the writes accepted since startup",
             Purpose::LateReplica | Purpose::RepointedReplica => "this replica's data",
         };
@@ -225,6 +233,7 @@ impl SafetyCopy {
             | Purpose::RepointedReplica
             | Purpose::LostSlots
             | Purpose::Overruled
+            | Purpose::Outvoted
             | Purpose::Demoted => {
                 "Retrying; CONFIG SET replica-accept-empty-primary yes resyncs without a copy"
             }

@@ -28,9 +28,15 @@ pub(super) fn select(db: u32) -> Vec<u8> {
 }
 
 impl ReplicationStream {
+    /// Whether the data may differ from the replicas' because of `redis.set_repl`.
+    pub(crate) fn has_omitted_writes(&self) -> bool {
+        self.has_omitted_writes
+    }
+
     /// Appends the effects of a command.
     pub(crate) fn write(&mut self, change: &Change<'_>) {
         if self.is_muted() {
+            self.has_omitted_writes = true;
             return;
         }
         if self.transaction.is_none() {

@@ -371,6 +371,23 @@ impl Node {
         if self.hold_for_user_limit(spec, session, call, cx) {
             return;
         }
+        let own_time = cx.now.wall;
+        if self.confirms_reads() && self.hold_replica_read(spec, session, call, cx) {
+            return;
+        }
+        let skew = cx.now.wall.0.wrapping_sub(own_time.0);
+        self.run_with_modes(spec, session, call, cx);
+        cx.now.wall.0 = cx.now.wall.0.wrapping_sub(skew);
+    }
+
+    /// Queues or runs a request that nothing delays, under its client's modes.
+    fn run_with_modes(
+        &mut self,
+        spec: &'static Command,
+        session: &mut Session,
+        call: &Call<'_>,
+        cx: &mut RequestContext<'_>,
+    ) {
         arm_reply_skip(session);
         let start = cx.buffer.len();
         let replica = session.modes.replica;

@@ -137,9 +137,11 @@ impl Node {
         if !self.pause.is_on() || self.replica_links.is_attached(session.conn) {
             return false;
         }
-        // Other shards depend on this node as their witness, and the manager on its reports.
-        if spec.id == CommandId::Replconf && lossless::is_witness_request(call.request.args)
-            || spec.id == CommandId::DeploymentReport
+        // Other shards depend on this node as their witness, its replicas on its confirmations, and
+        // the manager on its reports.
+        let is_of_server = lossless::is_witness_request(call.request.args)
+            || lossless::is_confirmation_request(call.request.args);
+        if spec.id == CommandId::Replconf && is_of_server || spec.id == CommandId::DeploymentReport
         {
             return false;
         }

@@ -91,6 +91,10 @@ impl Node {
         }
         if let (CommandRejection::Ask(_), Some(clustering)) = (refused, &self.clustering) {
             session.written.commit = session.written.commit.max(clustering.commit_for_ask());
+            // The redirect reveals that a key is missing.
+            if self.confirms_reads() {
+                self.await_confirmation(session);
+            }
         }
         self.statistics.rejected(spec.map(|spec| spec.id), &cx.buffer[start..]);
         end_asking(None, session);

@@ -82,13 +82,17 @@ impl Node {
         out: &mut Out,
     ) -> Outcome {
         engine.abandon();
-        if let Some(export) = &mut self.slot_export
-            && self.data.keyspace.undo_affects(UNDO_STEPS, &export.job().slots)
-        {
+        let keyspace = &mut self.data.keyspace;
+        let is_undone = if let Some(export) = &mut self.slot_export {
             // The target may have been sent the script's writes.
-            export.restart_copy(&mut self.data.keyspace, out);
-        }
-        if !self.data.keyspace.undo(UNDO_STEPS) {
+            let keys = keyspace.next_undone_keys(UNDO_STEPS, &export.job().slots);
+            let is_undone = keyspace.undo(UNDO_STEPS);
+            export.on_undone(keys, keyspace, out);
+            is_undone
+        } else {
+            keyspace.undo(UNDO_STEPS)
+        };
+        if !is_undone {
             return Outcome::Paused;
         }
         self.stream.roll_back();

@@ -5,6 +5,7 @@ use super::{ExportLink, LinkFailure};
 use cluster::markers::Job;
 use cluster::{NodeView, Topology};
 use machine::{Instant, Out, Span};
+use std::collections::BTreeSet;
 use store::keyspace::Keyspace;
 
 /// How long the first pause waits for the target. Each further one waits this much longer.
@@ -144,9 +145,19 @@ impl SlotExport {
         }
     }
 
-    /// Copies the slots again on a new link, whose offer makes the target discard the first copy.
-    pub(crate) fn restart_copy(&mut self, keyspace: &mut Keyspace, out: &mut Out) {
-        self.disconnect(keyspace, out);
+    /// Corrects the target's copy after an undo has restored these keys, or whole tables (`None`).
+    pub(crate) fn on_undone(
+        &mut self,
+        keys: Option<BTreeSet<(u32, Vec<u8>)>>,
+        keyspace: &mut Keyspace,
+        out: &mut Out,
+    ) {
+        match keys {
+            Some(keys) if keys.is_empty() => return,
+            Some(keys) if let Some(sender) = self.sender_mut() => sender.resend(keyspace, &keys),
+            // The offer on a new link makes the target discard its copy.
+            _ => self.disconnect(keyspace, out),
+        }
         if !self.is_given() {
             self.phase = Phase::Copying;
         }

@@ -243,6 +243,21 @@ impl Sender {
         }
     }
 
+    /// Replaces the target's copy of keys that an undo has restored.
+    pub(super) fn resend(&mut self, keyspace: &Keyspace, keys: &BTreeSet<(u32, Vec<u8>)>) {
+        let mut records = Records::default();
+        for (db, key) in keys {
+            if self.copy.covers(keyspace, key) {
+                self.forward_command(keyspace, *db, &[b"DEL", key]);
+                SlotCopy::copy_again(keyspace, *db, key, &mut records);
+            }
+        }
+        if !records.is_empty() {
+            self.delay_keys(&records, keyspace);
+            self.queue.push_back(Item::Keys(records));
+        }
+    }
+
     /// Whether the caller has to forward the whole script cache. True once for each link.
     pub(crate) fn take_need_for_scripts(&mut self) -> bool {
         std::mem::take(&mut self.needs_scripts)

@@ -2,7 +2,10 @@
 //! to 4 are the witnesses. Server 5 is outside the deployment, unless a test has two replicas.
 
 mod administration;
+mod comparison;
 mod copies;
+mod counterexamples;
+mod replica_reads;
 mod replies;
 mod roles;
 

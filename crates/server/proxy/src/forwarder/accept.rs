@@ -37,7 +37,9 @@ impl Forwarder {
             (ClientState::new(!self.moves_clients), self.transport(listener, out));
         let mut client =
             Client { route, entry, port, connected_at: now, state, transport, ..Client::default() };
-        if self.replica_set.as_ref().is_some_and(|route| port != 0 && route.read_port == port) {
+        if let Some(route) = &self.replica_set
+            && (route.prefers_replica || port != 0 && route.read_port == port)
+        {
             client.state.prefer_replica();
         }
         self.waiting

@@ -85,4 +85,6 @@ pub struct Seeds {
     pub credentials: Option<Credentials>,
     /// The nodes are known to be a deployment. A node tells the proxy that it embeds by itself.
     pub is_deployment: bool,
+    /// How the proxy of such a deployment uses its replicas.
+    pub replicas: crate::ReplicaPreference,
 }

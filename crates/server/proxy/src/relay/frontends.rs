@@ -1,6 +1,6 @@
 //! The configuration of each frontend, and its listening sockets.
 
-use super::config::Frontend;
+use super::config::{BackendConfig, Frontend};
 use machine::{Action, Level, ListenOn, NetError, Out, Peer, Token};
 use session::{Admission, Handled, Mode, Renames, Session};
 use std::collections::BTreeMap;
@@ -52,6 +52,13 @@ impl Frontends {
     pub(crate) fn is_read_port(&self, peer: &Peer) -> bool {
         self.read_port != 0
             && matches!(peer, Peer::Tcp { local, .. } if local.port() == self.read_port)
+    }
+
+    /// Whether a frontend's client begins as if it had sent READONLY.
+    pub(crate) fn begins_readonly(&self, front: u16, peer: &Peer) -> bool {
+        let servers = &self[front].servers;
+        self.is_read_port(peer)
+            || matches!(servers, BackendConfig::Cluster(seeds) if seeds.replicas.is_default)
     }
 
     /// Takes the configured frontends at startup, so that they can be added one by one.

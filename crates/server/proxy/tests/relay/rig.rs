@@ -138,7 +138,7 @@ impl Rig {
     fn of_cluster(is_deployment: bool) -> Self {
         let nodes = [1, 2].map(|port| Target { host: "127.0.0.1".into(), port }).to_vec();
         let rig =
-            Rig::new(BackendConfig::Cluster(Seeds { nodes, credentials: None, is_deployment }));
+            Rig::new(BackendConfig::Cluster(Seeds { nodes, is_deployment, ..Seeds::default() }));
         rig.owner(1);
         rig
     }

@@ -1,7 +1,7 @@
 //! PFADD, PFCOUNT, PFMERGE, PFDEBUG and PFSELFTEST.
 
 use super::args::{is, text};
-use super::{Context, Data, Handler, Request, finish};
+use super::{Context, Data, Expired, Handler, Request, finish};
 use crate::events::Event;
 use crate::hyperloglog::{self, EMPTY, Error, HyperLogLog, REGISTERS, Registers, Storage};
 use crate::simd::Simd;
@@ -85,6 +85,10 @@ fn count_one(data: &mut Data<'_>, request: &Request<'_>) -> Result<u64, &'static
         return Ok(count);
     }
     let count = value.count(simd)?;
+    if data.expired == Expired::Hide {
+        // A client's read must not make a replica differ from its primary.
+        return Ok(count);
+    }
     hyperloglog::set_cache(&mut Stored(data.keyspace.edit(data.db_slot, request.hash, key)), count);
     data.effects.verbatim(1);
     data.notify(Event::MODIFIED, key);

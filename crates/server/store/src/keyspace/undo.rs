@@ -6,6 +6,7 @@
 use super::{Database, DbSlot, Keyspace, SnapshotTable};
 use crate::table::Edit;
 use crate::undo_log::{Before, Step, UndoLog};
+use std::collections::BTreeSet;
 use wire::bus::SlotSet;
 
 impl Keyspace {
@@ -15,13 +16,25 @@ impl Keyspace {
         self.snapshot.record_undo(is_on);
     }
 
-    /// Whether one of the next `steps` changes that [`Keyspace::undo`] reverses is in these slots.
-    pub fn undo_affects(&mut self, steps: usize, slots: &SlotSet) -> bool {
-        self.snapshot.undo_log().steps.iter().rev().take(steps).any(|step| match step {
-            Step::Key { key, .. } => slots.contains(wire::slot::slot(key)),
-            Step::Flush(db_slot) => slots.contains(db_slot.slot()),
-            Step::Swap(..) => true,
-        })
+    /// The databases and keys in these slots that [`Keyspace::undo`] restores in its next `steps`
+    /// steps. Returns `None` if it restores a whole table.
+    pub fn next_undone_keys(
+        &mut self,
+        steps: usize,
+        slots: &SlotSet,
+    ) -> Option<BTreeSet<(u32, Vec<u8>)>> {
+        let mut keys = BTreeSet::new();
+        for step in self.snapshot.undo_log().steps.iter().rev().take(steps) {
+            match step {
+                Step::Key { db, key, .. } if slots.contains(wire::slot::slot(key)) => {
+                    keys.insert((*db, key.to_vec()));
+                }
+                Step::Flush(db_slot) if slots.contains(db_slot.slot()) => return None,
+                Step::Swap(..) => return None,
+                Step::Key { .. } | Step::Flush(_) => {}
+            }
+        }
+        Some(keys)
     }
 
     /// Makes the recorded changes final, and returns the old values. Dropping those can be slow if

@@ -30,6 +30,11 @@ impl Hasher {
         Hasher(SipHasher13::new_with_key(&secret))
     }
 
+    /// A number that shows whether two hashers are equal, and does not reveal the secret.
+    pub fn fingerprint(&self) -> u64 {
+        self.0.hash(b"")
+    }
+
     /// The hash of a key.
     #[inline]
     pub fn hash(&self, key: &[u8]) -> Hash {

@@ -71,6 +71,7 @@ fn replies_match_a_model_and_a_replica_with_another_clock_has_the_same_fields() 
                 replica.apply(&reclaim(&mut primary, 1));
             }
             if step % 10 == 9 {
+                primary.assert_no_difference(&replica, &line);
                 assert_eq!(
                     contents(&primary.keyspace, primary.now),
                     model.fields,

@@ -231,6 +231,7 @@ proptest! {
             primary.now += pause;
             replica.now = primary.now + 5000;
             primary.replicate(&line, &mut replica);
+            primary.assert_no_difference(&replica, &line);
         }
         for db in 0..16 {
             prop_assert!(contents(&primary.keyspace, db) == contents(&replica.keyspace, db));

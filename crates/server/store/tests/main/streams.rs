@@ -54,6 +54,7 @@ fn a_replica_with_another_clock_and_node_size_has_the_same_stream() {
             primary.replicate(&line, &mut replica);
             if step % 20 == 19 {
                 assert_eq!(state(&mut replica), state(&mut primary), "{seed}: {line}");
+                primary.assert_no_difference(&replica, &line);
             }
         }
     }

@@ -117,6 +117,19 @@ impl Store {
         outcome
     }
 
+    /// The digest by which the copies of a shard are compared, for a small keyspace.
+    fn comparison_digest(&self, cutoff: u64) -> u64 {
+        let captured =
+            store::comparison::CapturedRange::of(&self.keyspace, 0..store::comparison::END);
+        captured.digest(cutoff, false, &mut || {}).total
+    }
+
+    /// Asserts that a comparison with a replica would raise no alarm.
+    #[track_caller]
+    pub(crate) fn assert_no_difference(&self, replica: &Store, line: &str) {
+        assert_eq!(self.comparison_digest(self.now), replica.comparison_digest(self.now), "{line}");
+    }
+
     /// The payload that DUMP gives for a key.
     pub(crate) fn dump(&mut self, key: &[u8]) -> Vec<u8> {
         value(&self.run(&[b"dump", key]).reply).as_bytes().expect("a payload").to_vec()

@@ -1,6 +1,7 @@
 //! The command line and the report of `holdfast lossless`.
 
 use crate::doctor::{Risk, RiskJson, Severity, ShardJson};
+use crate::lossless::compare::{ShardResult, compare};
 use crate::lossless::error::{Error, Result};
 use crate::lossless::recovery::{RecoverOptions, Recovery};
 use crate::lossless::{Conversion, Settings, parse_witnesses, trust};
@@ -24,7 +25,7 @@ pub struct Options {
     /// What to do. 'enable' turns the servers into a deployment, and 'disable' is the way back.
     /// Both can be repeated safely. 'wait' returns once every shard is 'ok'. 'recover' ends the
     /// outage of a shard that is 'lost' or 'blocked'. 'trust', run on a server's host, makes that
-    /// server accept its users without a majority
+    /// server accept its users without a majority. 'compare' checks that all copies are equal
     action: Action,
     /// Name of the new deployment [default: that of the primary among Sentinels, or holdfast]
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
@@ -67,10 +68,11 @@ enum Action {
     Wait,
     Recover,
     Trust,
+    Compare,
 }
 
 /// Performs the action and prints the resulting state. Returns false if `status` finds a critical
-/// risk, `wait` times out, or `recover` leaves a shard down.
+/// risk, `wait` times out, `recover` leaves a shard down, or `compare` finds a difference.
 ///
 /// # Errors
 /// The arguments are invalid, the given node cannot be read, or the change was refused or failed.
@@ -98,6 +100,15 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
             let (access, is_json, report) = (&access, options.json, &report);
             let recovery = Recovery { options: &options.recover, access, timeout, is_json, report };
             return Ok(recovery.run(survey)?);
+        }
+        Action::Compare => {
+            let shards = compare(&survey()?, &access, timeout)?;
+            shards.iter().for_each(|shard| report(&shard.text()));
+            let are_equal = shards.iter().all(ShardResult::is_equal);
+            if options.json {
+                println!("{}", json::pretty(&CompareJson { shards }));
+            }
+            return Ok(are_equal);
         }
         Action::Trust => {
             let mut connection = access.connect(&seed)?;
@@ -185,6 +196,12 @@ impl Options {
 struct TrustJson {
     server: String,
     applied: bool,
+}
+
+/// The result of `compare` in JSON.
+#[derive(Serialize)]
+struct CompareJson {
+    shards: Vec<ShardResult>,
 }
 
 /// The result of the other actions in JSON.

@@ -6,12 +6,13 @@
 //! declared state. No confirmed change of a user, a directive or a library may be undone.
 //! `--operator` adds lost majorities, their recovery, and an operator's mistakes.
 //! `--sick-hosts` bounds the time without writes while a disk or a link works badly, and then
-//! damages a file and takes the memory of a host.
+//! damages a file, corrupts a value and takes the memory of a host.
 //! `--exactly-once` replaces primaries behind a proxy whose clients must notice only a delay.
 
 mod checks;
 mod client;
 mod console;
+mod corruption;
 mod events;
 mod exactly_once;
 mod libraries;

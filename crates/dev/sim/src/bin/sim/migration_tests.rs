@@ -273,7 +273,7 @@ fn a_restarted_replica_takes_over_a_slot_that_had_left_its_shard_and_returned() 
 }
 
 #[test]
-fn an_undone_script_neither_fails_an_atomic_migration_nor_reaches_its_target() {
+fn undone_scripts_neither_stop_an_atomic_migration_nor_reach_its_target() {
     let mut d = formed("deployment seed=1");
     d.expect_ok(0, "CONFIG SET script-time-limit 2").expect("it is accepted");
     d.expect_ok(0, "SET bar 1").expect("it is served");
@@ -288,12 +288,19 @@ fn an_undone_script_neither_fails_an_atomic_migration_nor_reaches_its_target() {
         Vec::from_iter(fields.iter().map(show)).join(" ")
     };
     assert!((0..10_000).any(|_| state(&mut d).contains("replicating")), "{}", state(&mut d));
-    let endless = "redis.call('incr','bar')while(true)do(function()end)()end";
-    let stopped = reply(&mut d, 0, &format!("EVAL {endless} 1 bar")).expect("a reply");
-    assert!(stopped.contains("its writes were undone"), "{stopped}");
+    let writes = "redis.call('incr','bar')redis.call('set','{bar}new',1)";
+    let endless = format!("EVAL {writes}while(true)do(function()end)()end 1 bar");
+    // The scripts follow each other faster than a new copy of the slot could reach the target.
+    let mut undone = 0;
+    while reply(&mut d, 0, &endless).expect("a reply").contains("its writes were undone") {
+        undone += 1;
+        assert!(undone < 200, "{}", state(&mut d));
+        d.run(Span::millis(5)).expect("the invariants hold");
+    }
     d.run(Span::secs(3)).expect("the invariants hold");
-    assert!(state(&mut d).contains("success"), "{}", state(&mut d));
+    assert!(undone > 0 && state(&mut d).contains("success"), "{}", state(&mut d));
     assert_eq!(reply(&mut d, 1, "GET bar").as_deref(), Some("1"));
+    assert_eq!(reply(&mut d, 1, "EXISTS {bar}new").as_deref(), Some("0"));
 }
 
 /// From now on the replica gets the replication stream, but no bus packets.

@@ -125,6 +125,12 @@ fn run_worker(options: &Options, runner: &Mutex<Runner>, begun: Instant) {
 /// Runs one seed and returns its plan as text, its world and its outcome.
 pub(crate) fn run_seed(seed: u64, variant: Variant) -> (String, World, Outcome<RunStats>) {
     CURRENT_SEED.set(Some((seed, variant)));
+    let (plan, world, outcome) = run_mode(seed, variant);
+    let outcome = crate::invariants::check_comparisons(&world).and(outcome);
+    (plan, world, outcome)
+}
+
+fn run_mode(seed: u64, variant: Variant) -> (String, World, Outcome<RunStats>) {
     let Variant { mode, lossless, mixed } = variant;
     let (plan, (world, outcome)) = match mode {
         Mode::Deployments

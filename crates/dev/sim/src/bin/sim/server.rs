@@ -51,6 +51,14 @@ impl NodeView {
         self.owns(slot) && !self.closed.contains(&slot) && (allowed || self.share.is_some())
     }
 
+    /// Whether the node takes itself or its primary for the owner of `slot`.
+    pub(crate) fn copies(&self, slot: u16) -> bool {
+        let is_of_primary = |topology: &Arc<Topology>| {
+            topology.owner(slot).is_some_and(|owner| Some(owner.id) == topology.me().primary)
+        };
+        self.owns(slot) || self.topology.as_ref().is_some_and(is_of_primary)
+    }
+
     /// Whether the node takes itself for the owner of `slot`.
     pub(crate) fn owns(&self, slot: u16) -> bool {
         if let Some((part, parts)) = self.share {

@@ -15,7 +15,7 @@ const HANDSHAKE: u32 = NOSCRIPT | NO_MULTI | LOADING | STALE | ALLOW_BUSY;
 /// A proxy sends this command as any user. The command itself requires authentication.
 const REPLY_LOG: u32 = NOSCRIPT | NO_MULTI | NO_AUTH | MAY_REPLICATE | SKIP_MONITOR;
 
-pub(super) static ROWS: [Command; 107] = [
+pub(super) static ROWS: [Command; 108] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE).about("6.0.0", "", "Commands about access rules."),
     command(Id::AclCat, "cat", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Lists the command categories, or the commands of one.")
@@ -285,6 +285,9 @@ pub(super) static ROWS: [Command; 107] = [
         "",
         "Commands that repair a shard in lossless mode.",
     ),
+    command(Id::LosslessCompare, "compare", 2, ADMIN | NOSCRIPT | NO_MULTI, NONE)
+        .about("7.2.4", "O(1)", "Starts to compare the copies of a shard in the background.")
+        .within(Id::Lossless),
     command(Id::LosslessForget, "forget", 2, ADMIN | NOSCRIPT | NO_MULTI | STALE, NONE)
         .about("7.2.4", "O(1)", "Leaves lossless mode without asking the witnesses.")
         .within(Id::Lossless),

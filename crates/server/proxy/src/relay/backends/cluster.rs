@@ -1,6 +1,7 @@
 //! The proxy's slot map of a cluster, and parsing of CLUSTER SLOTS and redirects.
 
 use super::deployment::Deployment;
+use crate::reads::ReplicaPreference;
 use crate::relay::config::Seeds;
 use crate::relay::links::Links;
 use crate::relay::login::{Login, LoginId, Logins};
@@ -190,7 +191,7 @@ impl Cluster {
         now: Instant,
         out: &mut Out,
     ) {
-        let ranges = read(reply, links.target(server)).unwrap_or_default();
+        let ranges = read(reply, links.target(server), &self.seeds.replicas).unwrap_or_default();
         if self.seeds.is_deployment && !ranges.is_empty() {
             let shards = ranges.iter().map(|(_, _, shard)| shard.clone()).collect();
             let map = DeploymentMap { shards, forwards_passwords: true };
@@ -271,20 +272,22 @@ impl Cluster {
 type SlotRange = (u16, u16, ShardRoute);
 
 /// Parses a CLUSTER SLOTS reply. An empty host means that of `asked`.
-fn read(reply: &[u8], asked: &Target) -> Option<Vec<SlotRange>> {
+fn read(reply: &[u8], asked: &Target, preference: &ReplicaPreference) -> Option<Vec<SlotRange>> {
     let (value, _) = value::decode(reply).ok()??;
     let Value::Array(ranges) = value.unattributed() else { return None };
-    ranges.iter().map(|range| read_range(range, asked)).collect()
+    ranges.iter().map(|range| read_range(range, asked, preference)).collect()
 }
 
-fn read_range(range: &Value, asked: &Target) -> Option<SlotRange> {
+fn read_range(range: &Value, asked: &Target, preference: &ReplicaPreference) -> Option<SlotRange> {
     let Value::Array(parts) = range else { return None };
     let [Value::Integer(first), Value::Integer(last), primary, replicas @ ..] = &parts[..] else {
         return None;
     };
     let slot = |slot: i64| u16::try_from(slot).ok().filter(|slot| usize::from(*slot) < SLOTS);
     let (first, last, primary) = (slot(*first)?, slot(*last)?, read_node(primary, asked)?);
-    let replicas = replicas.iter().filter_map(|node| read_node(node, asked)).collect();
+    let replicas =
+        replicas.iter().filter_map(|node| Some((read_node(node, asked)?, zone_of(node))));
+    let replicas = preference.order(replicas.collect());
     (first <= last).then_some((first, last, ShardRoute { primary, is_failing: false, replicas }))
 }
 
@@ -295,6 +298,14 @@ fn read_node(node: &Value, asked: &Target) -> Option<Target> {
         Some(host) => String::from_utf8(host.to_vec()).ok()?,
     };
     Some(Target { host, port: u16::try_from(*port).ok()? })
+}
+
+/// The `availability-zone` among a node's metadata, which is a flat array in RESP2.
+fn zone_of(node: &Value) -> String {
+    let metadata = node.items().get(3).map_or(&[][..], Value::items);
+    let mut pairs = metadata.as_chunks().0.iter();
+    let zone = pairs.find(|[name, _]| name.as_bytes() == Some(b"availability-zone"));
+    String::from_utf8_lossy(zone.and_then(|[_, zone]| zone.as_bytes()).unwrap_or_default()).into()
 }
 
 /// An error reply that calls for a retry.
@@ -372,6 +383,7 @@ mod tests {
 
     #[test]
     fn owners_are_read() {
+        let read = |reply: &[u8], asked: &Target| read(reply, asked, &ReplicaPreference::default());
         let asked = target("10.0.0.9", 7000);
         let reply =
             b"*2\r\n*4\r\n:0\r\n:5460\r\n*4\r\n$8\r\n10.0.0.1\r\n:7001\r\n$2\r\nid\r\n*0\r\n\

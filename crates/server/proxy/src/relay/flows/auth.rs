@@ -69,7 +69,8 @@ impl Relay {
         let previous_protocol = cx.session.protocol;
         let reply = self.frontends.run_connection_command(front, id, args, cx.session)?;
         let logs_out = id == CommandId::Reset && is_cluster;
-        cx.session.modes.readonly |= logs_out && self.frontends.is_read_port(&cx.session.peer);
+        cx.session.modes.readonly |=
+            logs_out && self.frontends.begins_readonly(cx.client.front, &cx.session.peer);
         if logs_out || cx.session.protocol != previous_protocol {
             cx.session.closed_gates |= if logs_out { gate::AUTH } else { 0 };
             let old =

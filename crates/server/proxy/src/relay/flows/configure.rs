@@ -106,7 +106,7 @@ impl Relay {
         if let Some(cluster) = self.backends[to].cluster_mut() {
             let credentials = Login::of_pool(pool).credentials;
             cluster.set_seeds(
-                Seeds { nodes: pool.cluster.clone(), credentials, is_deployment: false },
+                Seeds { nodes: pool.cluster.clone(), credentials, ..Seeds::default() },
                 self.links.logins(),
             );
         }

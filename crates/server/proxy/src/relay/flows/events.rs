@@ -190,7 +190,7 @@ impl Relay {
         let backend = &mut self.backends[front];
         if let Some(session) = sessions.get_mut(conn).filter(|_| backend.is_cluster()) {
             session.closed_gates |= gate::AUTH;
-            session.modes.readonly = self.frontends.is_read_port(peer);
+            session.modes.readonly = self.frontends.begins_readonly(front, peer);
         }
         backend.count(|counts| counts.client_connections += 1);
         let login = backend.pool().map(|pool| Login::of_pool(pool.config())).unwrap_or_default();

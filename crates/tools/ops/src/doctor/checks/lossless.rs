@@ -3,8 +3,8 @@
 use super::{Report, Severity, outage};
 use client::Address;
 use std::collections::BTreeSet;
-use survey::lossless::{State, Status};
-use survey::units::name;
+use survey::lossless::{Difference, State, Status};
+use survey::units::{duration, name};
 use survey::{Kind, Node, Shard};
 
 const FORM_DEPLOYMENT: &str = "run holdfast lossless enable, whose manager chooses the witnesses";
@@ -39,6 +39,7 @@ pub(super) fn check(report: &mut Report<'_>) {
     for (shard, status) in &shards {
         replicas(report, shard, status);
         unsaved_directives(report, shard);
+        differing_copies(report, shard);
     }
     modes(report);
     slow_failover(report, &shards);
@@ -63,6 +64,29 @@ fn asynchronous_primary(report: &mut Report<'_>, shard: &Shard) {
         let command = report.commands.tool("lossless enable", shard.primary);
         let remedy = format!("Send LOSSLESS FORGET to those replicas, or run: {command}");
         report.add("lossless-mode", Severity::Critical, message, &remedy);
+    }
+}
+
+fn differing_copies(report: &mut Report<'_>, shard: &Shard) {
+    /// For how long a repaired difference is a warning.
+    const RECENT_SECS: u64 = 24 * 3600;
+    let primary = report.deployment.nodes[shard.primary].reading();
+    let Some(found) = primary.and_then(|reading| Difference::read(&reading.info)) else { return };
+    let Difference { servers, keys, age_secs, .. } = &found;
+    if found.is_unresolved {
+        let message = format!("The copies on {servers} differ in {keys}, and no majority agrees.");
+        let command = report.commands.tool("lossless compare", shard.primary);
+        let remedy = format!(
+            "Read these keys on each copy, and write the right values through the primary. Then \
+             compare again: {command}"
+        );
+        report.add("lossless-difference", Severity::Critical, message, &remedy);
+    } else if found.is_repaired && *age_secs < RECENT_SECS {
+        let age = duration(age_secs * 1000);
+        let message = format!("{servers} differed from the other copies in {keys}, {age} ago.");
+        let remedy = "That server saves its data as dump-discarded-1.rdb, and resyncs. Test the \
+                      memory and the disk of its host.";
+        report.add("lossless-difference", Severity::Warning, message, remedy);
     }
 }
 

@@ -221,6 +221,25 @@ fn lossless(fixture: Fixture, state: &str, replica: &str, witnesses: [&str; 3]) 
 }
 
 #[test]
+fn copies_that_differ_are_named_with_their_keys() {
+    let all = ["a:9", "b:9", "c:9"];
+    let with = |fields: &str| {
+        let found = "lossless_difference_servers:b:1\nlossless_difference_keys:\"k\"";
+        lossless(group(&all, 2), "ok", "b:1", all).info("a:1", &format!("{found}\n{fields}"))
+    };
+    let unresolved = with("lossless_copies_differ:1\nlossless_difference_age_sec:90000");
+    expect(
+        &unresolved,
+        "a:9",
+        &["critical lossless-difference: The copies on b:1 differ in \"k\""],
+    );
+    let repaired =
+        |age| with(&format!("lossless_difference_repaired:1\nlossless_difference_age_sec:{age}"));
+    expect(&repaired(5), "a:9", &["warning lossless-difference: b:1 differed from the other"]);
+    expect(&repaired(90_000), "a:9", &[]);
+}
+
+#[test]
 fn the_state_and_the_witnesses_of_a_lossless_shard_are_checked() {
     let all = ["a:9", "b:9", "c:9"];
     let with = |state, witnesses| lossless(group(&all, 2), state, "b:1", witnesses);

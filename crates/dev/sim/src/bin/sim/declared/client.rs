@@ -66,6 +66,7 @@ impl Progress {
 pub(super) struct Pending {
     operation: usize,
     tag: usize,
+    is_write: bool,
     sent: u64,
     /// The counter's floor when the request was sent.
     floor: i64,
@@ -103,14 +104,13 @@ impl PodClient {
         let (server, sent) = (self.server, conn.now);
         let operation = self.history.borrow_mut().on_request(tag, is_write, server, sent);
         let (floor, is_promised) = (progress.floor[tag], !self.is_given_up.get());
-        self.pending = Some(Pending { operation, tag, sent, floor, is_promised });
+        self.pending = Some(Pending { operation, tag, is_write, sent, floor, is_promised });
         if is_write {
             return conn.send(&format!("INCR shared:{{t{tag}}}"));
         }
-        // A read counts only on a primary.
-        for words in ["MULTI", "ROLE", &format!("GET shared:{{t{tag}}}"), "EXEC"] {
-            conn.send(words);
-        }
+        // A replica answers, also in a cluster and behind a proxy port.
+        conn.send("READONLY");
+        conn.send(&format!("GET shared:{{t{tag}}}"));
     }
 }
 
@@ -145,20 +145,13 @@ impl Client for PodClient {
         };
         let mut history = self.history.borrow_mut();
         match reply {
-            Value::Integer(_) | Value::Array(_) if !request.is_promised => {}
-            Value::Integer(value) => {
+            Value::Error(_) => history.on_error(operation),
+            _ if !request.is_promised => {}
+            Value::Integer(value) if request.is_write => {
                 history.on_value(operation, *value, conn.now);
                 self.progress.borrow_mut().on_write(request, *value, conn.now);
             }
-            Value::Array(replies) => match &replies[..] {
-                [Value::Array(role), value @ (Value::Null | Value::Bulk(_))]
-                    if show(&role[0]) == "master" =>
-                {
-                    history.on_value(operation, show(value).parse().unwrap_or(0), conn.now);
-                }
-                _ => history.on_error(operation),
-            },
-            _ => history.on_error(operation),
+            _ => history.on_value(operation, show(reply).parse().unwrap_or(0), conn.now),
         }
     }
 }

@@ -44,6 +44,7 @@ pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
             Event::DamagedFile(victim) => site.damage_file(victim)?,
             Event::FailedPrimary(failure) => site.fail_primary(failure)?,
             Event::FailedMigration(failure) => site.fail_during_migration(failure)?,
+            Event::CorruptCopy(victim) => site.corrupt_copy(victim)?,
             Event::SmallReplica => site.fail_over_with_small_replica()?,
         }
         if *has_faults {

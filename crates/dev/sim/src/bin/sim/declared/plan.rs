@@ -61,6 +61,8 @@ pub(super) enum Event {
     Sickness(Fault, Victim),
     /// These servers stop, and one of them starts with a damaged file.
     DamagedFile(Victim),
+    /// A value changes in the memory of one copy.
+    CorruptCopy(Victim),
     /// A primary fails while one of its replicas has less memory than the data needs.
     SmallReplica,
     /// The primary fails behind a proxy that stays up.
@@ -153,6 +155,7 @@ impl Plan {
             Event::Found,
             Event::Sickness(fault, victim),
             Event::DamagedFile(stopped),
+            Event::CorruptCopy(rng.pick(&victims[..2])),
             Event::SmallReplica,
         ];
         Plan {

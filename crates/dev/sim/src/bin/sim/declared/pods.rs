@@ -7,7 +7,7 @@ use super::plan::Plan;
 use super::settings::{Ledger, SettingsClient};
 use super::subscriber::NewsSubscriber;
 use crate::client;
-use crate::invariants::History;
+use crate::invariants::{COMPARE_OFTEN, History};
 use crate::lossless::Persistence;
 use crate::server::PORT;
 use crate::setup::{Console, load_settings, new_node};
@@ -230,6 +230,8 @@ impl Site {
             ("port", PORT.to_string()),
             ("proxy-port", PROXY_PORT.to_string()),
             ("protected-mode", "no".into()),
+            ("enable-debug-command", "yes".into()),
+            (COMPARE_OFTEN.0, COMPARE_OFTEN.1.into()),
             // A script's time slice takes far more real time than virtual time.
             ("script-time-limit", "2".into()),
         ];

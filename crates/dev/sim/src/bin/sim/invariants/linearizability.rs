@@ -1,4 +1,4 @@
-//! Invariant: in lossless mode, reads and writes on primaries are linearizable.
+//! Invariant: in lossless mode, reads and writes on all servers are linearizable.
 //!
 //! The values of a counter give the order of its operations, so no search is needed. A history is
 //! linearizable exactly if no two increments return the same value, that order agrees with real

@@ -1,4 +1,4 @@
-//! A client that stays with one server and uses the shared counters whenever that is a primary.
+//! A client that stays with one server, and uses the shared counters of that server's shard.
 //!
 //! Every server has a client of each [`Kind`], so a replaced primary and its successor are both in
 //! use.
@@ -16,7 +16,7 @@ use wire::value::Value;
 
 /// The longest rest between two pipelines.
 const REST: Span = Span::millis(60);
-/// The rest after an error, or at a replica.
+/// The rest after an error.
 const PAUSE: Span = Span::millis(80);
 /// Long enough for the error that ends a delayed command.
 const WRITER_TIMEOUT: Span = Span::secs(3);
@@ -44,13 +44,9 @@ pub(super) struct HistoryClient {
     kind: Kind,
     history: Rc<RefCell<History>>,
     journal: Rc<RefCell<Journal>>,
-    /// Selects the counters. Without a view, ROLE tells whether a read ran on a primary.
+    /// Selects the counters.
     view: Option<Rc<RefCell<NodeView>>>,
     pending: VecDeque<Request>,
-    /// The reply to the last ROLE.
-    is_primary: bool,
-    /// Reads that count if the next ROLE also reports a primary.
-    unconfirmed: Vec<(usize, i64)>,
     /// The server that an ASK has named, and the counter.
     redirect: Option<(usize, usize)>,
     /// The counter that is watched, and its value once that has been read.
@@ -60,8 +56,7 @@ pub(super) struct HistoryClient {
 
 #[derive(Clone, Copy)]
 enum Request {
-    Role,
-    /// ASKING, UNWATCH or MULTI.
+    /// ASKING, READONLY, UNWATCH or MULTI.
     Ignored,
     Watch,
     /// The GET after WATCH.
@@ -74,7 +69,6 @@ enum Request {
     Counter {
         operation: usize,
         tag: usize,
-        is_write: bool,
     },
 }
 
@@ -98,7 +92,6 @@ impl HistoryClient {
     fn abandon(&mut self, conn: &mut Connection<'_>) {
         conn.close();
         self.pending.clear();
-        self.unconfirmed.clear();
         (self.redirect, self.watched) = (None, None);
         conn.wake_in(PAUSE);
     }
@@ -111,17 +104,14 @@ impl HistoryClient {
             return self.send_operation(tag, conn);
         }
         let tags: Vec<usize> = match &self.view {
-            Some(view) => (0..TAGS).filter(|tag| view.borrow().owns(slot_of(*tag))).collect(),
+            Some(view) if self.kind == Kind::Writer => {
+                (0..TAGS).filter(|tag| view.borrow().owns(slot_of(*tag))).collect()
+            }
+            Some(view) => (0..TAGS).filter(|tag| view.borrow().copies(slot_of(*tag))).collect(),
             None => (0..UNSHARDED_TAGS).collect(),
         };
         if tags.is_empty() {
             return conn.wake_in(PAUSE);
-        }
-        if self.view.is_none() {
-            self.send("ROLE", Request::Role, conn);
-            if !self.is_primary {
-                return;
-            }
         }
         let count =
             if self.kind == Kind::Watcher { 1 } else { conn.rng.between(1, MAX_PIPELINE + 1) };
@@ -131,9 +121,6 @@ impl HistoryClient {
                 Kind::Watcher => self.watch_or_exec(tag, conn),
                 _ => self.send_operation(tag, conn),
             }
-        }
-        if self.view.is_none() {
-            self.send("ROLE", Request::Role, conn);
         }
     }
 
@@ -151,15 +138,6 @@ impl HistoryClient {
         self.send("EXEC", Request::Exec { operation, value }, conn);
     }
 
-    /// Records a read, which counts only on a primary.
-    fn on_read(&mut self, operation: usize, value: i64, now: u64) {
-        if self.view.is_some() {
-            self.history.borrow_mut().on_value(operation, value, now);
-        } else if self.is_primary {
-            self.unconfirmed.push((operation, value));
-        }
-    }
-
     fn send_operation(&mut self, tag: usize, conn: &mut Connection<'_>) {
         let is_write = self.kind == Kind::Writer
             && !self.journal.borrow().writes_paused
@@ -167,7 +145,7 @@ impl HistoryClient {
         let server = conn.server();
         let operation = self.history.borrow_mut().on_request(tag, is_write, server, conn.now);
         let words = format!("{} shared:{{t{tag}}}", if is_write { "INCR" } else { "GET" });
-        self.send(&words, Request::Counter { operation, tag, is_write }, conn);
+        self.send(&words, Request::Counter { operation, tag }, conn);
     }
 
     fn send(&mut self, words: &str, request: Request, conn: &mut Connection<'_>) {
@@ -198,6 +176,7 @@ impl Client for HistoryClient {
     }
 
     fn on_connect(&mut self, conn: &mut Connection<'_>) {
+        self.send("READONLY", Request::Ignored, conn);
         self.send_pipeline(conn);
     }
 
@@ -210,34 +189,24 @@ impl Client for HistoryClient {
         let history = Rc::clone(&self.history);
         match (self.pending.pop_front().expect("a reply has a request"), reply) {
             (Request::Ignored, _) => {}
-            (Request::Role, _) => {
-                self.is_primary = matches!(reply, Value::Array(role) if show(&role[0]) == "master");
-                self.failed |= !self.is_primary;
-                for (operation, value) in self.unconfirmed.drain(..).filter(|_| self.is_primary) {
-                    history.borrow_mut().on_value(operation, value, conn.now);
-                }
-            }
             (Request::Watch | Request::WatchedValue, Value::Error(_)) => self.watched = None,
             (Request::Watch, _) => {}
             (Request::WatchedValue, _) => {
                 self.watched = self.watched.map(|(tag, _)| (tag, Some(counter_value(reply))));
             }
             (Request::Exec { operation, value }, Value::Array(_)) => {
-                self.on_read(operation, value, conn.now)
+                history.borrow_mut().on_value(operation, value, conn.now);
             }
             (Request::Exec { operation, .. }, _) => history.borrow_mut().on_error(operation),
-            (Request::Counter { operation, tag, .. }, Value::Error(text)) => {
+            (Request::Counter { operation, tag }, Value::Error(text)) => {
                 history.borrow_mut().on_error(operation);
                 match parse_redirect(text) {
                     Some((server, true)) => self.redirect = Some((server, tag)),
                     _ => self.failed = true,
                 }
             }
-            (Request::Counter { operation, is_write: true, .. }, _) => {
-                history.borrow_mut().on_value(operation, counter_value(reply), conn.now);
-            }
             (Request::Counter { operation, .. }, _) => {
-                self.on_read(operation, counter_value(reply), conn.now)
+                history.borrow_mut().on_value(operation, counter_value(reply), conn.now);
             }
         }
         if self.pending.is_empty() {

@@ -1,5 +1,6 @@
 //! The directives that make the servers of a run a deployment.
 
+use crate::invariants::COMPARE_OFTEN;
 use crate::server::{PORT, ip};
 use config::Aof;
 use node::SharedSettings;
@@ -27,6 +28,7 @@ impl Directives {
             ("appendonly", String::from(if aof.on { "yes" } else { "no" })),
             ("appendfsync", aof.fsync.clone()),
             ("lossless-auto-takeover", String::from("no")),
+            (COMPARE_OFTEN.0, String::from(COMPARE_OFTEN.1)),
         ];
         Directives { permanent, ..Directives::default() }
     }

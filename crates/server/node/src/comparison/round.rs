@@ -1,0 +1,150 @@
+//! The primary's progress through one comparison, and its verdict on each range.
+
+use super::messages::{Difference, RangeRequest};
+use lossless::{CopyId, Member};
+use machine::{Instant, Span};
+use std::collections::{BTreeMap, BTreeSet};
+use store::comparison::{END, Position, RangeDigest};
+
+/// After a range, the primary rests this many times as long as its digest has taken.
+const REST_FACTOR: u64 = 60;
+const MAX_REST: Span = Span::secs(60);
+/// How much longer than the primary a replica may take. The range is then asked for again.
+const REPORT_TIMEOUT: Span = Span::secs(10);
+/// A difference names this many keys.
+const NAMED_KEYS: usize = 5;
+
+/// One comparison of all keys.
+#[derive(Default)]
+pub(super) struct Round {
+    position: Position,
+    /// The keys before that position.
+    keys: u64,
+    /// The next range has differed, and is compared again, key by key. A transient fault of one
+    /// computation therefore discards no copy.
+    lists_keys: bool,
+    rests_until: Instant,
+    open: Option<OpenRange>,
+    /// The servers that have not reported the last range in time.
+    silent: Vec<String>,
+}
+
+/// A range whose digests are being collected.
+struct OpenRange {
+    number: u64,
+    end: Position,
+    began: Instant,
+    /// The time that the primary's own digest has taken.
+    own_time: Option<Span>,
+    reports: BTreeMap<CopyId, RangeDigest>,
+}
+
+/// What the primary does next.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) enum Step {
+    Wait,
+    /// It asks for the range that begins there.
+    Request {
+        from: Position,
+        lists_keys: bool,
+    },
+    End(Option<Difference>),
+}
+
+impl Round {
+    pub(super) fn keys(&self) -> u64 {
+        self.keys
+    }
+
+    pub(super) fn silent(&self) -> &[String] {
+        &self.silent
+    }
+
+    pub(super) fn on_request(&mut self, request: &RangeRequest, now: Instant) {
+        self.open = Some(OpenRange {
+            number: request.number,
+            end: request.range.end,
+            began: now,
+            own_time: None,
+            reports: BTreeMap::new(),
+        });
+    }
+
+    pub(super) fn on_report(&mut self, number: u64, copy: CopyId, digest: RangeDigest) {
+        if let Some(open) = self.open.as_mut().filter(|open| open.number == number) {
+            open.reports.insert(copy, digest);
+        }
+    }
+
+    /// The primary's own digest is complete.
+    pub(super) fn on_own_digest(&mut self, now: Instant) {
+        if let Some(open) = &mut self.open {
+            let time = now.since(open.began);
+            open.own_time = Some(time);
+            self.rests_until = open.began + Span(time.0.saturating_mul(REST_FACTOR)).min(MAX_REST);
+        }
+    }
+
+    /// Judges the open range once all copies of the in-sync set have reported.
+    pub(super) fn advance(&mut self, members: &[Member], now: Instant) -> Step {
+        if let Some(open) = &self.open {
+            let silent = members.iter().filter(|member| !open.reports.contains_key(&member.copy));
+            let silent = Vec::from_iter(silent.map(|member| member.identity.address.to_string()));
+            let is_late = |own: Span| now > open.began + own + own + REPORT_TIMEOUT;
+            if !silent.is_empty() && !open.own_time.is_some_and(is_late) {
+                return Step::Wait;
+            }
+            self.silent = silent;
+        }
+        if let Some(open) = self.open.take().filter(|_| self.silent.is_empty() && members.len() > 1)
+        {
+            match judge(members, &open.reports) {
+                Some(difference) if self.lists_keys => return Step::End(Some(difference)),
+                Some(_) => self.lists_keys = true,
+                None if open.end == END => return Step::End(None),
+                None => {
+                    self.keys += open.reports[&members[0].copy].count;
+                    self.position = open.end;
+                    self.lists_keys = false;
+                }
+            }
+        }
+        if now < self.rests_until || members.len() < 2 {
+            return Step::Wait;
+        }
+        Step::Request { from: self.position, lists_keys: self.lists_keys }
+    }
+}
+
+/// Compares the reports of the in-sync set. Only more than half of that set can outvote a copy.
+fn judge(members: &[Member], reports: &BTreeMap<CopyId, RangeDigest>) -> Option<Difference> {
+    let total = |member: &Member| reports[&member.copy].total;
+    let votes =
+        |member: &Member| members.iter().filter(|other| total(other) == total(member)).count();
+    if votes(members.first()?) == members.len() {
+        return None;
+    }
+    let has_majority = members.iter().any(|member| 2 * votes(member) > members.len());
+    let suspects = members.iter().filter(|member| 2 * votes(member) <= members.len());
+    let servers = suspects.clone().map(|member| member.identity.address.to_string());
+    Some(Difference {
+        outvoted: suspects.filter(|_| has_majority).map(|member| member.copy).collect(),
+        servers: Vec::from_iter(servers).join(","),
+        keys: differing_keys(members.iter().map(|member| &reports[&member.copy])),
+    })
+}
+
+/// The names of the first entries that not all reports have.
+fn differing_keys<'r>(reports: impl ExactSizeIterator<Item = &'r RangeDigest>) -> String {
+    let (copies, mut counts) = (reports.len(), BTreeMap::<_, usize>::new());
+    for entry in reports.flat_map(|report| &report.entries) {
+        *counts.entry(entry).or_default() += 1;
+    }
+    let differing = counts.into_iter().filter(|(_, count)| *count != copies);
+    let names = BTreeSet::from_iter(differing.map(|((_, name), _)| name.as_str()));
+    let shown = Vec::from_iter(names.iter().copied().take(NAMED_KEYS)).join(", ");
+    match names.len().saturating_sub(NAMED_KEYS) {
+        0 => shown,
+        rest => format!("{shown} and at least {rest} more"),
+    }
+}

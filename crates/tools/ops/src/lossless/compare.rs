@@ -1,0 +1,140 @@
+//! `holdfast lossless compare`: has each primary compare the copies of its shard, and waits.
+
+use crate::lossless::error::{Error, Result};
+use client::Connection;
+use client::info::Info;
+use client::table::{bar, plural};
+use serde::Serialize;
+use std::io::IsTerminal;
+use std::thread;
+use std::time::{Duration, Instant};
+use survey::lossless::Difference;
+use survey::{Access, Deployment};
+use wire::value::Value;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The result for one shard.
+#[derive(Serialize)]
+pub(crate) struct ShardResult {
+    primary: String,
+    /// `None` if all copies are equal.
+    difference: Option<DifferenceJson>,
+}
+
+#[derive(Serialize)]
+struct DifferenceJson {
+    servers: String,
+    keys: String,
+    repaired: bool,
+}
+
+impl ShardResult {
+    pub(crate) fn is_equal(&self) -> bool {
+        self.difference.is_none()
+    }
+
+    pub(crate) fn text(&self) -> String {
+        match &self.difference {
+            None => format!("The copies of {} are equal.", self.primary),
+            Some(DifferenceJson { servers, keys, repaired: true }) => format!(
+                "{servers} differs from the other copies in {keys}. It saves its data to a file, \
+                 and resyncs. Run this command again afterwards."
+            ),
+            Some(DifferenceJson { servers, keys, repaired: false }) => format!(
+                "The copies on {servers} differ in {keys}. No majority agrees, so all are kept. \
+                 Run holdfast doctor for the next step."
+            ),
+        }
+    }
+}
+
+/// A comparison that a primary has begun.
+struct Running {
+    connection: Connection,
+    /// The primary's counts of comparisons and differences before this one.
+    completed: u64,
+    differences: u64,
+}
+
+impl Running {
+    fn begin(mut connection: Connection) -> Result<Self> {
+        let refused = |error: client::Error| Error::Refused(error.to_string());
+        let differences = read(&mut connection)?.number("lossless_differences").unwrap_or(0);
+        let reply = connection.query(&["LOSSLESS", "COMPARE"]).map_err(refused)?;
+        let Value::Integer(completed) = reply else {
+            return Err(Error::Refused(format!("The server's reply is unexpected: {reply:?}")));
+        };
+        Ok(Running { connection, completed: completed.unsigned_abs(), differences })
+    }
+
+    /// Gives up after `timeout` without progress.
+    fn wait(mut self, timeout: Duration) -> Result<ShardResult> {
+        let primary = self.connection.endpoint().to_string();
+        let (mut compared, mut progressed) = (0, Instant::now());
+        loop {
+            let info = read(&mut self.connection)?;
+            if info.number("lossless_comparisons") > Some(self.completed) {
+                let is_new = info.number("lossless_differences") > Some(self.differences);
+                let difference = Difference::read(&info).filter(|_| is_new);
+                let difference =
+                    difference.map(|Difference { servers, keys, is_repaired, .. }| {
+                        DifferenceJson { servers, keys, repaired: is_repaired }
+                    });
+                return Ok(ShardResult { primary, difference });
+            }
+            let Some(keys) = info.number("lossless_compare_keys") else {
+                return Err(Error::Refused(format!(
+                    "{primary} is no longer the primary. Run the command again."
+                )));
+            };
+            if keys != compared {
+                compared = keys;
+                progressed = Instant::now();
+            } else if progressed.elapsed() > timeout {
+                let silent =
+                    info.field("lossless_compare_waits_for").unwrap_or("an in-sync replica");
+                return Err(Error::Refused(format!(
+                    "The comparison on {primary} waits for {silent}, and continues in the \
+                     background. All copies need this release and the deployment's hash seed. \
+                     Run holdfast doctor."
+                )));
+            }
+            show_progress(&primary, keys, info.databases().map(|database| database.keys).sum());
+            thread::sleep(POLL_INTERVAL);
+        }
+    }
+}
+
+fn read(connection: &mut Connection) -> Result<Info> {
+    let info = connection.query_text(&["INFO", "replication", "keyspace"]);
+    info.map(Info).map_err(|error| Error::Refused(error.to_string()))
+}
+
+fn show_progress(primary: &str, compared: u64, total: u64) {
+    if std::io::stderr().is_terminal() {
+        let bar = bar(compared as usize, total as usize);
+        eprint!("{bar} {compared} of {} on {primary}\x1b[K\r", plural(total, "key"));
+    }
+}
+
+/// Compares all shards at the same time.
+pub(crate) fn compare(
+    deployment: &Deployment,
+    access: &Access,
+    timeout: Duration,
+) -> Result<Vec<ShardResult>> {
+    let begin = |shard: &survey::Shard| {
+        let connection = access.connect(&deployment.nodes[shard.primary].address);
+        Running::begin(connection.map_err(|error| Error::Refused(error.to_string()))?)
+    };
+    let running = deployment.serving().map(begin).collect::<Result<Vec<_>>>()?;
+    if running.is_empty() {
+        return Err(Error::Refused("No primary was found. Run holdfast doctor.".into()));
+    }
+    let results = running.into_iter().map(|shard| shard.wait(timeout)).collect();
+    if std::io::stderr().is_terminal() {
+        eprint!("\x1b[K");
+    }
+    results
+}
