@@ -7,7 +7,6 @@ use client::address;
 use connector::Target;
 use driver::{Driver, Mailboxes};
 use proxy::{DeploymentConfig, DeploymentDiscovery, ReplicaPreference, Seeds, Topology};
-use std::hash::{BuildHasher, RandomState};
 use std::net::TcpListener;
 use std::sync::{Arc, OnceLock};
 
@@ -26,7 +25,7 @@ pub(super) fn run(options: &Options, tls: ProxyTls) -> Result<bool, String> {
         replicas: ReplicaPreference {
             is_default: options.read_from_replicas,
             zone: options.availability_zone.clone(),
-            seed: RandomState::new().hash_one(()) as usize,
+            seed: getrandom::u32().map_err(|error| format!("No random number: {error}"))? as usize,
         },
     };
     check_port(options)?;

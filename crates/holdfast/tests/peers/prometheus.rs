@@ -112,6 +112,10 @@ fn prometheus_scrapes_every_metric_that_the_rules_and_dashboards_use() {
         .map(|process| process.port)
         .chain(tools.iter().map(|tool| tool.1))
         .collect();
+    // The metric that names the keys of a difference exists only after one has been found.
+    let mut primary = processes[0].server.client();
+    primary.line("EVAL redis.set_repl(redis.REPL_NONE)redis.call('set','local',1) 0");
+    primary.repeat_until("LOSSLESS COMPARE", ":0");
     let prometheus = start_prometheus(&targets);
     let text = alert_rules() + DASHBOARD_METRICS;
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');

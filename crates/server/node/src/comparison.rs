@@ -152,7 +152,8 @@ impl Comparison {
         self.is_unresolved = difference.as_ref().is_some_and(|found| found.outvoted.is_empty());
         let Some(difference) = difference else { return };
         if difference.outvoted.contains(&own) {
-            self.outvoted = Some((own, now.mono + FIRST_HANDOVER));
+            let delay = if difference.outvoted.len() > 1 { FIRST_HANDOVER } else { Span(0) };
+            self.outvoted = Some((own, now.mono + delay));
         }
         self.differences += 1;
         self.last_difference = Some((difference, now.mono));

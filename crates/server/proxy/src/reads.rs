@@ -10,6 +10,13 @@ pub(crate) fn is_replica_read(spec: &Command) -> bool {
         && !spec.flags.has(flag::MAY_REPLICATE)
         // TOUCH is meant for the primary's eviction, and EVAL_RO has to reach its script cache.
         && !matches!(spec.id, CommandId::Touch | CommandId::EvalRo)
+        && !shows_local_state(spec.id)
+}
+
+/// Whether a reply has access times or counters that are not replicated.
+fn shows_local_state(id: CommandId) -> bool {
+    use CommandId::{ObjectFreq, ObjectIdletime, XinfoConsumers, XinfoGroups, XinfoStream};
+    matches!(id, ObjectFreq | ObjectIdletime | XinfoConsumers | XinfoGroups | XinfoStream)
 }
 
 /// How a standalone proxy uses the replicas of a deployment.

@@ -2,6 +2,7 @@
 
 use super::exactly_once::CLUSTER;
 use super::standalone_proxy::Proxy;
+use testkit::client::Client;
 use testkit::deployment::{Deployment, connect, expect, peers, query, tool};
 use testkit::{Outcome, wait_until};
 
@@ -30,7 +31,7 @@ fn a_proxy_reads_its_own_writes_from_the_replica_in_its_zone() {
             Proxy::start(command, &peers(set.first, 3))
         }));
         let mut count = 0;
-        let mut write_and_read = |client: &mut testkit::Client| {
+        let mut write_and_read = |client: &mut Client| {
             count += 1;
             assert_eq!(client.line("INCR n"), format!(":{count}"));
             assert_eq!(client.line("GET n"), count.to_string());
@@ -44,10 +45,36 @@ fn a_proxy_reads_its_own_writes_from_the_replica_in_its_zone() {
             });
         }
         let mut client = connect(proxies[0].port);
+        assert!(client.line("OBJECT IDLETIME n").starts_with(':'));
+        let served = query(set.servers[set.primary()].port, "INFO commandstats").unwrap();
+        assert!(served.contains("cmdstat_object|idletime:calls=1,"), "{served}");
         write_and_read(&mut client);
         set.kill(&[replicas[0]]);
         (0..50).for_each(|_| write_and_read(&mut client));
     }
+}
+
+#[test]
+fn compare_reports_a_primary_that_differs_although_that_hands_over_at_once() {
+    let set = start("");
+    let port = set.servers[set.primary()].port;
+    expect(port, "DEBUG LOCAL-WRITE SET price 11", "OK");
+    let address = format!("127.0.0.1:{port}");
+    let found = Outcome::of(&mut tool(&["lossless", "compare", &address]));
+    assert!(found.assert_code(1).stdout.starts_with(&format!("{address} differs")));
+}
+
+#[test]
+fn compare_names_only_the_copies_that_it_has_compared() {
+    let mut set = start("");
+    let (primary, replicas) = (set.primary(), set.with_role("replica"));
+    let [first, absent, second] = [primary, replicas[0], replicas[1]]
+        .map(|index| format!("127.0.0.1:{}", set.servers[index].port));
+    set.kill(&[replicas[0]]);
+    expect(set.servers[primary].port, "INFO replication", "lossless_copies:2");
+    let equal = Outcome::of(&mut tool(&["lossless", "compare", &first]));
+    let text = &equal.assert_code(0).stdout;
+    assert!(text.contains(&format!("{first}, {second}")) && !text.contains(&absent), "{text}");
 }
 
 #[test]

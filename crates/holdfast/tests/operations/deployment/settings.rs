@@ -295,6 +295,8 @@ fn a_removed_server_without_peers_does_not_accept_the_former_password() {
     // The server cannot tell this from a lost majority, so an operator on its host can overrule it.
     fs::remove_file(removed.dir.file(&format!("trust-{}.code", removed.port))).unwrap();
     assert!(trust(removed.port, ["default", PASSWORD]).contains(TRUSTS));
+    assert!(client.line("GET card").starts_with("-MASTERDOWN"));
+    assert_eq!(client.line("CONFIG SET deployment-stale-reads yes"), "+OK");
     assert_eq!(client.line("GET card"), "4111");
 }
 

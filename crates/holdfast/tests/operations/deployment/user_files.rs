@@ -55,7 +55,10 @@ fn acl_load_does_not_lock_the_other_servers_out() {
     fs::write(files.file("0.acl"), "user default on >other ~* &* +@all").unwrap();
     let reply = connect(set.first).line("ACL LOAD");
     assert!(reply.contains("has loaded the file") && reply.contains("locked out"), "{reply}");
-    assert!(can_read(set.first + 1, &format!("default {PASSWORD}")));
+    // That replica cannot log in to its primary to have a read confirmed.
+    let mut other = connect(set.first + 1);
+    assert_eq!(other.line(&format!("AUTH default {PASSWORD}")), "+OK");
+    assert!(other.line("AUTH default other").starts_with("-WRONGPASS"));
 }
 
 #[test]

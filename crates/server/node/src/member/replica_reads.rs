@@ -45,6 +45,14 @@ impl Node {
             && self.member.mode().is_lossless()
             && self.config.replica.read_only
             && !self.config.deployment.stale_reads
+            && !self.follows_unused_node()
+    }
+
+    /// Whether the primary is a cluster node that has neither slots nor a shard. It has no key, and
+    /// no lease under which it could confirm anything.
+    fn follows_unused_node(&self) -> bool {
+        !self.member.is_enrolled()
+            && self.clustering.as_ref().is_some_and(|cluster| cluster.shard_slots().is_empty())
     }
 
     /// Postpones or rejects a read that such a replica cannot run now, and returns whether it did.

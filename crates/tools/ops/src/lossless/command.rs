@@ -103,7 +103,9 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
         }
         Action::Compare => {
             let shards = compare(&survey()?, &access, timeout)?;
-            shards.iter().for_each(|shard| report(&shard.text()));
+            for shard in &shards {
+                report(&shard.text());
+            }
             let are_equal = shards.iter().all(ShardResult::is_equal);
             if options.json {
                 println!("{}", json::pretty(&CompareJson { shards }));

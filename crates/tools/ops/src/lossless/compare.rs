@@ -1,14 +1,14 @@
 //! `holdfast lossless compare`: has each primary compare the copies of its shard, and waits.
 
 use crate::lossless::error::{Error, Result};
-use client::Connection;
 use client::info::Info;
 use client::table::{bar, plural};
+use client::{Address, Connection};
 use serde::Serialize;
 use std::io::IsTerminal;
 use std::thread;
 use std::time::{Duration, Instant};
-use survey::lossless::Difference;
+use survey::lossless::{Difference, Status};
 use survey::{Access, Deployment};
 use wire::value::Value;
 
@@ -18,7 +18,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Serialize)]
 pub(crate) struct ShardResult {
     primary: String,
-    /// `None` if all copies are equal.
+    /// The in-sync set at the end of the comparison.
+    in_sync: Vec<String>,
+    /// `None` if their copies are equal.
     difference: Option<DifferenceJson>,
 }
 
@@ -36,7 +38,7 @@ impl ShardResult {
 
     pub(crate) fn text(&self) -> String {
         match &self.difference {
-            None => format!("The copies of {} are equal.", self.primary),
+            None => format!("The copies in sync are equal: {}", self.in_sync.join(", ")),
             Some(DifferenceJson { servers, keys, repaired: true }) => format!(
                 "{servers} differs from the other copies in {keys}. It saves its data to a file, \
                  and resyncs. Run this command again afterwards."
@@ -50,22 +52,39 @@ impl ShardResult {
 }
 
 /// A comparison that a primary has begun.
-struct Running {
+struct Running<'a> {
+    access: &'a Access,
+    address: &'a Address,
     connection: Connection,
     /// The primary's counts of comparisons and differences before this one.
     completed: u64,
     differences: u64,
 }
 
-impl Running {
-    fn begin(mut connection: Connection) -> Result<Self> {
+impl<'a> Running<'a> {
+    fn begin(access: &'a Access, address: &'a Address) -> Result<Self> {
         let refused = |error: client::Error| Error::Refused(error.to_string());
+        let mut connection = connect(access, address)?;
         let differences = read(&mut connection)?.number("lossless_differences").unwrap_or(0);
         let reply = connection.query(&["LOSSLESS", "COMPARE"]).map_err(refused)?;
         let Value::Integer(completed) = reply else {
             return Err(Error::Refused(format!("The server's reply is unexpected: {reply:?}")));
         };
-        Ok(Running { connection, completed: completed.unsigned_abs(), differences })
+        Ok(Running {
+            access,
+            address,
+            connection,
+            completed: completed.unsigned_abs(),
+            differences,
+        })
+    }
+
+    /// An outvoted primary disconnects its clients when it hands its role over.
+    fn read(&mut self) -> Result<Info> {
+        read(&mut self.connection).or_else(|_| {
+            self.connection = connect(self.access, self.address)?;
+            read(&mut self.connection)
+        })
     }
 
     /// Gives up after `timeout` without progress.
@@ -73,7 +92,8 @@ impl Running {
         let primary = self.connection.endpoint().to_string();
         let (mut compared, mut progressed) = (0, Instant::now());
         loop {
-            let info = read(&mut self.connection)?;
+            let info = self.read()?;
+            let copies = Status::read(&info).unwrap_or_default().copies;
             if info.number("lossless_comparisons") > Some(self.completed) {
                 let is_new = info.number("lossless_differences") > Some(self.differences);
                 let difference = Difference::read(&info).filter(|_| is_new);
@@ -81,7 +101,14 @@ impl Running {
                     difference.map(|Difference { servers, keys, is_repaired, .. }| {
                         DifferenceJson { servers, keys, repaired: is_repaired }
                     });
-                return Ok(ShardResult { primary, difference });
+                let in_sync = copies.iter().map(survey::units::name).collect();
+                return Ok(ShardResult { primary, in_sync, difference });
+            }
+            if copies.len() < 2 {
+                return Err(Error::Refused(format!(
+                    "{primary} no longer has an in-sync replica to compare with. Run holdfast \
+                     doctor."
+                )));
             }
             let Some(keys) = info.number("lossless_compare_keys") else {
                 return Err(Error::Refused(format!(
@@ -106,6 +133,10 @@ impl Running {
     }
 }
 
+fn connect(access: &Access, address: &Address) -> Result<Connection> {
+    access.connect(address).map_err(|error| Error::Refused(error.to_string()))
+}
+
 fn read(connection: &mut Connection) -> Result<Info> {
     let info = connection.query_text(&["INFO", "replication", "keyspace"]);
     info.map(Info).map_err(|error| Error::Refused(error.to_string()))
@@ -124,10 +155,8 @@ pub(crate) fn compare(
     access: &Access,
     timeout: Duration,
 ) -> Result<Vec<ShardResult>> {
-    let begin = |shard: &survey::Shard| {
-        let connection = access.connect(&deployment.nodes[shard.primary].address);
-        Running::begin(connection.map_err(|error| Error::Refused(error.to_string()))?)
-    };
+    let begin =
+        |shard: &survey::Shard| Running::begin(access, &deployment.nodes[shard.primary].address);
     let running = deployment.serving().map(begin).collect::<Result<Vec<_>>>()?;
     if running.is_empty() {
         return Err(Error::Refused("No primary was found. Run holdfast doctor.".into()));

@@ -45,11 +45,11 @@ fn an_outvoted_replica_saves_its_data_and_resyncs() {
 #[test]
 fn an_outvoted_primary_hands_over_and_loses_no_write() {
     let mut d = with_two_replicas();
-    run(&mut d, 0, &["DEBUG LOCAL-WRITE SET old rotten"]);
+    run(&mut d, 0, &["DEBUG LOCAL-WRITE SET old rotten", "SET later 1"]);
     assert_eq!(compare(&mut d, 0).as_deref(), Some(r#""old""#));
-    assert_eq!(d.ask(0, "SET later 1"), "OK");
-    d.world.run_for(Span::secs(10));
+    d.world.run_for(Span::millis(300));
     assert_eq!(d.info(0, "role"), "slave");
+    d.world.run_for(Span::secs(10));
     for server in [0, 1, 5] {
         assert_eq!(d.ask(server, "MGET old later"), "1 1");
     }

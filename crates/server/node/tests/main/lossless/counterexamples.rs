@@ -107,7 +107,8 @@ fn a_restarted_primary_commits_without_a_replica_only_after_its_removal() {
     d.world.run_for(Span::secs(2));
     assert_serves(&mut d, 0, "INCR old", ":2");
     assert_never_stale(&mut d, &[5], Span::secs(1));
-    [0, 1].into_iter().for_each(|server| d.world.kill(d.machines[server]));
+    d.world.kill(d.machines[0]);
+    d.world.kill(d.machines[1]);
     heal_witnesses(&mut d, 5);
     d.ask(5, "CONFIG SET replica-priority 100");
     assert_eq!(assert_never_stale(&mut d, &[5], Span::secs(8)), 0);

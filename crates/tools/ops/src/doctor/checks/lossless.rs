@@ -84,8 +84,8 @@ fn differing_copies(report: &mut Report<'_>, shard: &Shard) {
     } else if found.is_repaired && *age_secs < RECENT_SECS {
         let age = duration(age_secs * 1000);
         let message = format!("{servers} differed from the other copies in {keys}, {age} ago.");
-        let remedy = "That server saves its data as dump-discarded-1.rdb, and resyncs. Test the \
-                      memory and the disk of its host.";
+        let remedy = "Test the memory and the disk of that server's host. The server repairs \
+                      itself, and keeps its former data as dump-discarded-1.rdb.";
         report.add("lossless-difference", Severity::Warning, message, remedy);
     }
 }
