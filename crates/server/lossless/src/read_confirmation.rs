@@ -2,6 +2,7 @@
 //!
 //! See docs/internals/replica-reads.md.
 
+use crate::address::Address;
 use crate::id::CopyId;
 use std::fmt;
 
@@ -27,15 +28,16 @@ impl Confirmation {
     /// The reply of a server that cannot state this now.
     pub const LATER: &str = "later";
 
-    /// The request of the replica that has this copy.
-    pub fn request(copy: CopyId) -> Vec<String> {
-        vec!["REPLCONF".into(), OPTION.into(), copy.to_string()]
+    /// The request of the replica that has this copy, and has announced this address.
+    pub fn request(copy: CopyId, address: &Address) -> Vec<String> {
+        vec!["REPLCONF".into(), OPTION.into(), format!("{copy}@{address}")]
     }
 
-    /// The copy that such a request names.
-    pub fn requested_copy(args: &[&[u8]]) -> Option<CopyId> {
-        let [_, _, copy] = args else { return None };
-        CopyId::parse(str::from_utf8(copy).ok()?)
+    /// The copy and the address that such a request names.
+    pub fn requester(args: &[&[u8]]) -> Option<(CopyId, Address)> {
+        let [_, _, replica] = args else { return None };
+        let (copy, address) = str::from_utf8(replica).ok()?.split_once('@')?;
+        CopyId::parse(copy).zip(Address::parse(address))
     }
 
     /// Reads the reply. A later release may append words.

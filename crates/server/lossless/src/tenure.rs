@@ -73,6 +73,8 @@ struct Follower {
     acknowledged: Option<u64>,
     /// The highest offset that may have been committed before it had acknowledged that offset.
     committed_without: u64,
+    /// The server whose acknowledgements count. A clone of a server has the same copy ID.
+    source: Address,
     /// The offset that it has to acknowledge next, and since when.
     goal: (u64, Instant),
     /// It reached its last goal quickly.
@@ -86,10 +88,11 @@ struct Follower {
 }
 
 impl Follower {
-    fn new(goal: u64, committed: Option<u64>, now: Instant) -> Self {
+    fn new(source: Address, goal: u64, committed: Option<u64>, now: Instant) -> Self {
         Follower {
             acknowledged: None,
             committed_without: committed.unwrap_or(0),
+            source,
             goal: (goal, now),
             is_caught_up: false,
             lost: None,
@@ -160,8 +163,9 @@ impl Tenure {
 
     /// The highest offset that this primary may have committed before a replica had it. Once the
     /// replica has reached that offset, it has at every instant had all committed writes.
-    pub fn committed_without(&self, copy: CopyId) -> Option<u64> {
-        Some(self.replicas.get(&copy)?.committed_without)
+    pub fn committed_without(&self, copy: CopyId, address: &Address) -> Option<u64> {
+        let follower = self.replicas.get(&copy)?;
+        if follower.source == *address { Some(follower.committed_without) } else { self.committed }
     }
 
     /// The replicas that are in the set, whether or not a pending change succeeds.
@@ -263,8 +267,13 @@ impl Tenure {
         let has_stalled = gap.0 > time_to_acknowledge(self.lease).0 / 2;
         for replica in facts.replicas {
             let goal = (facts.end, now);
-            let new = Follower::new(facts.end, self.committed, now);
-            let follower = self.replicas.entry(replica.copy).or_insert(new);
+            let source = &replica.identity.address;
+            let new = || Follower::new(source.clone(), facts.end, self.committed, now);
+            let follower = self.replicas.entry(replica.copy).or_insert_with(new);
+            if follower.source != *source {
+                follower.source = source.clone();
+                follower.committed_without = self.committed.max(follower.acknowledged).unwrap_or(0);
+            }
             follower.acknowledged = follower.acknowledged.max(replica.acknowledged);
             if follower.lost.take().is_some() || has_stalled {
                 follower.goal.1 = now;

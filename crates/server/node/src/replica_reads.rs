@@ -163,6 +163,16 @@ impl ReplicaReads {
         self.copy.is_some() || !self.awaiting_sync.is_empty()
     }
 
+    /// Whether the replication link was up at the end of the last iteration.
+    pub(crate) fn was_linked(&self) -> bool {
+        self.was_linked
+    }
+
+    /// Records the address by which the primary knows the replication link.
+    pub(crate) fn set_announced(&mut self, address: Option<Address>) {
+        self.exchange.announced = address;
+    }
+
     /// Releases the replies that the primary has confirmed.
     ///
     /// # Errors
@@ -280,7 +290,8 @@ impl ReplicaReads {
 
     /// Closes the connection, and forgets what it has shown.
     fn disconnect(&mut self, now: Instant, out: &mut Out) {
-        self.exchange = Exchange::default();
+        let announced = self.exchange.announced.take();
+        self.exchange = Exchange { announced, ..Exchange::default() };
         self.clock = None;
         self.deadline = None;
         self.links.advance(&mut self.exchange, now, out);

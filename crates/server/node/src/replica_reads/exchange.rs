@@ -25,6 +25,8 @@ pub(super) enum Answer {
 pub(super) struct Exchange {
     /// The server to be connected to.
     pub(super) primary: Option<Address>,
+    /// The address that this replica has announced to it.
+    pub(super) announced: Option<Address>,
     /// The request to send as soon as the connection is free.
     pub(super) wanted: Option<(CopyId, u64)>,
     pub(super) sent: Option<Question>,
@@ -42,9 +44,10 @@ impl Conversation for Exchange {
     }
 
     fn next_words(&mut self, _: &Address, now: Instant) -> Option<Vec<String>> {
+        let announced = self.announced.as_ref()?;
         let (copy, batch) = self.wanted.take()?;
         self.sent = Some(Question { batch, asked_at: now });
-        Some(Confirmation::request(copy))
+        Some(Confirmation::request(copy, announced))
     }
 
     fn on_line(&mut self, _: &Address, line: &str, _: Instant) -> bool {
