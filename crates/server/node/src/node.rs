@@ -538,6 +538,7 @@ impl Node {
         }
         let hides = self.pause.stops_stream() || replica || self.is_importing();
         self.data.expired = if hides { Expired::Hide } else { Expired::Delete };
+        self.data.counters.is_exact_copy = self.member.mode().is_lossless();
         self.data.counters.defers_expiry = self.is_importing();
         self.update_key_event_filter();
     }

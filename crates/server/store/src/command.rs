@@ -122,6 +122,8 @@ pub enum Expired {
 /// INFO statistics and settings used by handlers.
 #[derive(Default, Clone, Debug)]
 pub struct Counters {
+    /// The data is a copy in a lossless shard, which only the primary may change.
+    pub is_exact_copy: bool,
     /// `keyspace_hits`.
     pub hits: u64,
     /// `keyspace_misses`.

@@ -85,8 +85,8 @@ fn count_one(data: &mut Data<'_>, request: &Request<'_>) -> Result<u64, &'static
         return Ok(count);
     }
     let count = value.count(simd)?;
-    if data.expired == Expired::Hide {
-        // A client's read must not make a replica differ from its primary.
+    if data.expired == Expired::Hide && data.counters.is_exact_copy {
+        // A client's read must not make such a replica differ from its primary.
         return Ok(count);
     }
     hyperloglog::set_cache(&mut Stored(data.keyspace.edit(data.db_slot, request.hash, key)), count);
