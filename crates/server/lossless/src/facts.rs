@@ -3,7 +3,7 @@
 use crate::address::Address;
 use crate::data_term::DataTerm;
 use crate::health::Disk;
-use crate::id::{CopyId, ShardId, Term};
+use crate::id::{CopyId, ProcessId, ShardId, Term};
 use crate::presence::Position;
 
 /// The current state of the server.
@@ -144,6 +144,9 @@ impl Identity {
 pub struct ReplicaProgress {
     /// Its copy ID.
     pub copy: CopyId,
+    /// The process at the other end of this connection.
+    // UPGRADE(0.4): its replicas do not report it.
+    pub process: Option<ProcessId>,
     /// Its address and node ID.
     pub identity: Identity,
     /// The offset that its copy has acknowledged on this connection.

@@ -29,6 +29,12 @@ random_id! {
 }
 
 random_id! {
+    /// Identifies one run of a server. It tells a server from its clone, which has the same copy
+    /// ID, and may announce the same address.
+    ProcessId
+}
+
+random_id! {
     /// Identifies a primary and its replicas, from enabling lossless mode until disabling it.
     ShardId
 }

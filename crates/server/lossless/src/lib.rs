@@ -50,7 +50,7 @@ pub use election::{Failure, Motive};
 pub use facts::{Facts, Identity, ReplicaProgress, Role};
 pub use generation::{Generation, Lineage};
 pub use health::{Disk, Sickness};
-pub use id::{CopyId, DeploymentId, ShardId, Term, WitnessId};
+pub use id::{CopyId, DeploymentId, ProcessId, ShardId, Term, WitnessId};
 pub use keeper::{Instruction, LeaseKeeper, Renewal};
 pub use links::{Conversation, LinkOptions, LinkPurpose, Links, Requester};
 pub use local_copy::{DataOffsets, LoadedData, LocalCopy, StoredCopy};

@@ -2,8 +2,7 @@
 //!
 //! See docs/internals/replica-reads.md.
 
-use crate::address::Address;
-use crate::id::CopyId;
+use crate::id::{CopyId, ProcessId};
 use std::fmt;
 
 const OPTION: &str = "CONFIRM-READS";
@@ -28,16 +27,16 @@ impl Confirmation {
     /// The reply of a server that cannot state this now.
     pub const LATER: &str = "later";
 
-    /// The request of the replica that has this copy, and has announced this address.
-    pub fn request(copy: CopyId, address: &Address) -> Vec<String> {
-        vec!["REPLCONF".into(), OPTION.into(), format!("{copy}@{address}")]
+    /// The request of the replica that has this copy.
+    pub fn request(copy: CopyId, process: ProcessId) -> Vec<String> {
+        vec!["REPLCONF".into(), OPTION.into(), format!("{copy}@{process}")]
     }
 
-    /// The copy and the address that such a request names.
-    pub fn requester(args: &[&[u8]]) -> Option<(CopyId, Address)> {
+    /// The copy and the process that such a request names.
+    pub fn requester(args: &[&[u8]]) -> Option<(CopyId, ProcessId)> {
         let [_, _, replica] = args else { return None };
-        let (copy, address) = str::from_utf8(replica).ok()?.split_once('@')?;
-        CopyId::parse(copy).zip(Address::parse(address))
+        let (copy, process) = str::from_utf8(replica).ok()?.split_once('@')?;
+        CopyId::parse(copy).zip(ProcessId::parse(process))
     }
 
     /// Reads the reply. A later release may append words.

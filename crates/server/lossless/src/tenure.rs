@@ -6,7 +6,7 @@ use crate::address::Address;
 use crate::election::Failure;
 use crate::facts::{Facts, ReplicaProgress};
 use crate::health::tolerance;
-use crate::id::{CopyId, WitnessId};
+use crate::id::{CopyId, ProcessId, WitnessId};
 use crate::message::Request;
 use crate::record::{MAX_MEMBERS, Member, Record, WitnessRef};
 use crate::rule::Rule;
@@ -74,7 +74,7 @@ struct Follower {
     /// The highest offset that may have been committed before it had acknowledged that offset.
     committed_without: u64,
     /// The server whose acknowledgements count. A clone of a server has the same copy ID.
-    source: Address,
+    source: Option<ProcessId>,
     /// The offset that it has to acknowledge next, and since when.
     goal: (u64, Instant),
     /// It reached its last goal quickly.
@@ -88,7 +88,7 @@ struct Follower {
 }
 
 impl Follower {
-    fn new(source: Address, goal: u64, committed: Option<u64>, now: Instant) -> Self {
+    fn new(source: Option<ProcessId>, goal: u64, committed: Option<u64>, now: Instant) -> Self {
         Follower {
             acknowledged: None,
             committed_without: committed.unwrap_or(0),
@@ -163,9 +163,13 @@ impl Tenure {
 
     /// The highest offset that this primary may have committed before a replica had it. Once the
     /// replica has reached that offset, it has at every instant had all committed writes.
-    pub fn committed_without(&self, copy: CopyId, address: &Address) -> Option<u64> {
+    pub fn committed_without(&self, copy: CopyId, process: ProcessId) -> Option<u64> {
         let follower = self.replicas.get(&copy)?;
-        if follower.source == *address { Some(follower.committed_without) } else { self.committed }
+        if follower.source == Some(process) {
+            Some(follower.committed_without)
+        } else {
+            self.committed
+        }
     }
 
     /// The replicas that are in the set, whether or not a pending change succeeds.
@@ -267,11 +271,10 @@ impl Tenure {
         let has_stalled = gap.0 > time_to_acknowledge(self.lease).0 / 2;
         for replica in facts.replicas {
             let goal = (facts.end, now);
-            let source = &replica.identity.address;
-            let new = || Follower::new(source.clone(), facts.end, self.committed, now);
+            let new = || Follower::new(replica.process, facts.end, self.committed, now);
             let follower = self.replicas.entry(replica.copy).or_insert_with(new);
-            if follower.source != *source {
-                follower.source = source.clone();
+            if follower.source != replica.process {
+                follower.source = replica.process;
                 follower.committed_without = self.committed.max(follower.acknowledged).unwrap_or(0);
             }
             follower.acknowledged = follower.acknowledged.max(replica.acknowledged);

@@ -151,7 +151,7 @@ impl Member {
             lossless: LosslessMode::new(seed.rotate_left(17)),
             held: HeldReplies::default(),
             witness: WitnessService::new(path, file_ids.next(), submit, Rng::new(!seed).next_u64()),
-            replica_reads: ReplicaReads::default(),
+            replica_reads: ReplicaReads::new(lossless::ProcessId(seed)),
             comparison: Comparison::new(Rng::new(seed.rotate_left(53)).next_u64()),
             proxy_route: ProxyRoute::new(setup.forwarder),
             reply_table: ReplyTable::default(),

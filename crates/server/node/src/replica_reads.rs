@@ -10,7 +10,7 @@ mod primary_clock;
 use crate::delayed_request::DelayedRequest;
 use crate::lossless_mode::HeldReplies;
 use exchange::{Answer, Exchange, Question};
-use lossless::{Address, CopyId, LinkOptions, LinkPurpose, Links};
+use lossless::{Address, CopyId, LinkOptions, LinkPurpose, Links, ProcessId};
 use machine::{ConnId, Event, Instant, Now, Out, Span, UnixMicros};
 use primary_clock::PrimaryClock;
 use replication::ReplicationId;
@@ -77,11 +77,11 @@ pub(crate) struct ReplicaReads {
     deadline: Option<Instant>,
 }
 
-impl Default for ReplicaReads {
-    fn default() -> Self {
+impl ReplicaReads {
+    pub(crate) fn new(process: ProcessId) -> Self {
         ReplicaReads {
             links: Links::new(LinkPurpose::ReadConfirmation),
-            exchange: Exchange::default(),
+            exchange: Exchange::new(process),
             copy: None,
             clock: None,
             waits_since: Instant(0),
@@ -161,16 +161,6 @@ impl ReplicaReads {
     #[inline]
     pub(crate) fn is_on(&self) -> bool {
         self.copy.is_some() || !self.awaiting_sync.is_empty()
-    }
-
-    /// Whether the replication link was up at the end of the last iteration.
-    pub(crate) fn was_linked(&self) -> bool {
-        self.was_linked
-    }
-
-    /// Records the address by which the primary knows the replication link.
-    pub(crate) fn set_announced(&mut self, address: Option<Address>) {
-        self.exchange.announced = address;
     }
 
     /// Releases the replies that the primary has confirmed.
@@ -290,8 +280,7 @@ impl ReplicaReads {
 
     /// Closes the connection, and forgets what it has shown.
     fn disconnect(&mut self, now: Instant, out: &mut Out) {
-        let announced = self.exchange.announced.take();
-        self.exchange = Exchange { announced, ..Exchange::default() };
+        self.exchange = Exchange::new(self.exchange.process);
         self.clock = None;
         self.deadline = None;
         self.links.advance(&mut self.exchange, now, out);

@@ -156,6 +156,7 @@ impl World {
         source.replica_conns[server] = Some(conn);
         source.replicas.push(ReplicaProgress {
             copy,
+            process: None,
             identity,
             acknowledged: None,
             needs_snapshot,

@@ -7,7 +7,8 @@ use crate::stream_note::StreamNote;
 use authority::capacity::MemoryUse;
 use cluster::{NodeId, Topology};
 use lossless::{
-    Address, CopyId, DataTerm, Identity, Record, ReplacementRequest, ReplicaProgress, ShardId, Term,
+    Address, CopyId, DataTerm, Identity, ProcessId, Record, ReplacementRequest, ReplicaProgress,
+    ShardId, Term,
 };
 use machine::{ConnId, Instant, Span};
 use replication::{ReplicaState, Replicas};
@@ -81,6 +82,7 @@ impl LosslessMode {
                 let is_small = report.priority != 0 && memory.is_too_much_for(replica.max_memory);
                 progress.push(ReplicaProgress {
                     copy,
+                    process: replica.handshake.process.map(ProcessId),
                     identity,
                     acknowledged: report.offset,
                     needs_snapshot,

@@ -7,7 +7,7 @@ use crate::clustering::RouteError;
 use crate::node::Node;
 use crate::replica_reads::{Admission, ReplicaState, Unconfirmed};
 use crate::request::{Call, CommandRejection, RequestContext};
-use lossless::{Address, Confirmation, CopyId};
+use lossless::{Address, Confirmation, CopyId, ProcessId};
 use machine::{Now, Out};
 use session::{Awaited, Session, gate};
 use wire::command::{Command, CommandId, key_positions};
@@ -182,10 +182,6 @@ impl Node {
             is_linked: self.primary_link.is_up(),
             is_in_sync: self.is_in_sync_replica(now.mono),
         };
-        if state.is_linked && !self.member.get().replica_reads.was_linked() {
-            let announced = self.identity().map(|identity| identity.address);
-            self.member.get_mut().replica_reads.set_announced(announced);
-        }
         let Member { replica_reads, held, .. } = self.member.get_mut();
         if let Err(why) = replica_reads.release(&state, held, now, out) {
             self.discard_reads(why, out);
@@ -241,11 +237,11 @@ impl Node {
         session: &mut Session,
         cx: &mut RequestContext<'_>,
     ) {
-        let Some((copy, address)) = Confirmation::requester(args) else {
+        let Some((copy, process)) = Confirmation::requester(args) else {
             return Reply::new(cx.buffer, session.protocol).error("ERR syntax error");
         };
         session.modes.is_observer = true;
-        let confirmation = self.confirmation(copy, &address, cx.now).filter(|_| {
+        let confirmation = self.confirmation(copy, process, cx.now).filter(|_| {
             let held = &mut self.member.get_mut().held;
             held.record_read(held.recent().batch(None), session)
         });
@@ -253,12 +249,12 @@ impl Node {
         Reply::new(cx.buffer, session.protocol).simple(&text);
     }
 
-    fn confirmation(&self, copy: CopyId, address: &Address, now: Now) -> Option<Confirmation> {
+    fn confirmation(&self, copy: CopyId, process: ProcessId, now: Now) -> Option<Confirmation> {
         let held = self.member.held().filter(|_| self.role.is_primary())?;
         let tenure = self.member.get().lossless.tenure().filter(|_| self.member.is_serving())?;
         Some(Confirmation {
             replication_id: self.stream.identity().id.to_string(),
-            needed_offset: tenure.committed_without(copy, address)?.max(held.inherited_offset()),
+            needed_offset: tenure.committed_without(copy, process)?.max(held.inherited_offset()),
             clock: now.wall.0,
         })
     }

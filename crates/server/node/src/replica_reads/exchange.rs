@@ -1,6 +1,6 @@
 //! A replica's requests for confirmations. One is in flight at a time, for all earlier reads.
 
-use lossless::{Address, Confirmation, Conversation, CopyId};
+use lossless::{Address, Confirmation, Conversation, CopyId, ProcessId};
 use machine::Instant;
 
 /// A request that has been sent.
@@ -21,16 +21,21 @@ pub(super) enum Answer {
 }
 
 /// The replica's end of the connection.
-#[derive(Default)]
 pub(super) struct Exchange {
     /// The server to be connected to.
     pub(super) primary: Option<Address>,
-    /// The address that this replica has announced to it.
-    pub(super) announced: Option<Address>,
+    /// What this replica has reported in the handshake of its replication link.
+    pub(super) process: ProcessId,
     /// The request to send as soon as the connection is free.
     pub(super) wanted: Option<(CopyId, u64)>,
     pub(super) sent: Option<Question>,
     pub(super) answered: Option<(Question, Answer)>,
+}
+
+impl Exchange {
+    pub(super) fn new(process: ProcessId) -> Self {
+        Exchange { primary: None, process, wanted: None, sent: None, answered: None }
+    }
 }
 
 impl Conversation for Exchange {
@@ -44,10 +49,9 @@ impl Conversation for Exchange {
     }
 
     fn next_words(&mut self, _: &Address, now: Instant) -> Option<Vec<String>> {
-        let announced = self.announced.as_ref()?;
         let (copy, batch) = self.wanted.take()?;
         self.sent = Some(Question { batch, asked_at: now });
-        Some(Confirmation::request(copy, announced))
+        Some(Confirmation::request(copy, self.process))
     }
 
     fn on_line(&mut self, _: &Address, line: &str, _: Instant) -> bool {

@@ -317,7 +317,14 @@ fn the_end_of_a_slowdown_of_all_disks_causes_no_failover() {
         };
         let Member { copy, identity } = record().members[1].clone();
         let (acknowledged, needs_snapshot, priority) = (Some(10), false, 100);
-        let progress = ReplicaProgress { copy, identity, acknowledged, needs_snapshot, priority };
+        let progress = ReplicaProgress {
+            copy,
+            process: None,
+            identity,
+            acknowledged,
+            needs_snapshot,
+            priority,
+        };
         shard.servers[primary].replicas.push(progress);
         for time in (0..15_000).step_by(10) {
             // Each operation of the first 3 s takes 500 ms.

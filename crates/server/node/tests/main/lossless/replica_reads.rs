@@ -156,3 +156,21 @@ fn commands_that_a_primary_may_replicate_keep_the_replica_in_sync() {
     assert_eq!((d.count(0, "lossless_copies"), d.count(0, "sync_full")), (2, 1));
     assert_eq!(d.digest(1), d.digest(0));
 }
+
+/// The primary's needed offset for a reader with server 1's copy ID, in this process.
+fn needed_offset(d: &mut Deployment, process: &str) -> u64 {
+    let copy = d.info(1, "lossless_copy");
+    let reply = d.ask(0, &format!("REPLCONF CONFIRM-READS {copy}@{process}"));
+    reply.split(' ').nth(1).and_then(|offset| offset.parse().ok()).expect(&reply)
+}
+
+#[test]
+fn a_clone_is_not_credited_with_the_acknowledgements_of_its_original() {
+    let mut d = shard(volatile);
+    let before = d.count(0, "master_repl_offset");
+    assert_eq!(d.ask(0, "INCR old"), ":2");
+    let original =
+        d.info(1, "run_id").bytes().fold(0u64, |seed, byte| seed.rotate_left(5) ^ u64::from(byte));
+    assert!(needed_offset(&mut d, &format!("{original:x}")) < before);
+    assert!(needed_offset(&mut d, &format!("{:x}", !original)) > before);
+}
