@@ -93,7 +93,11 @@ impl<'a> Running<'a> {
         let (mut compared, mut progressed) = (0, Instant::now());
         loop {
             let info = self.read()?;
-            let copies = Status::read(&info).unwrap_or_default().copies;
+            let Some(Status { copies, .. }) = Status::read(&info) else {
+                return Err(Error::Refused(format!(
+                    "{primary} no longer reports an in-sync set. Run holdfast doctor."
+                )));
+            };
             if info.number("lossless_comparisons") > Some(self.completed) {
                 let is_new = info.number("lossless_differences") > Some(self.differences);
                 let difference = Difference::read(&info).filter(|_| is_new);
