@@ -15,7 +15,10 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("session", &["wire", "machine"]),
     ("planner", &["wire"]),
     ("authority", &["machine"]),
-    ("store", &["wire", "machine"]),
+    ("json", &["wire"]),
+    ("vector", &[]),
+    ("search", &["wire", "json", "vector"]),
+    ("store", &["wire", "machine", "json", "search"]),
     ("script", &["wire", "machine"]),
     ("replication", &["wire", "machine", "connector", "authority"]),
     ("lossless", &["wire", "machine", "connector", "authority"]),
@@ -52,7 +55,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("disaster-recovery", &["authority", "lossless", "client", "planner"]),
     ("benchmark", &["wire", "machine", "client", "driver"]),
     ("cli", &["wire", "machine", "client", "store"]),
-    ("preflight", &["wire", "client", "config"]),
+    ("preflight", &["wire", "client", "config", "search"]),
     ("survey", &["wire", "client", "planner"]),
     ("transfer", &["wire", "client", "planner", "store", "object-storage"]),
     (
@@ -104,7 +107,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("testkit", &["wire", "tls"]),
     ("systest", &["wire", "machine", "testkit"]),
     // Tidy counts the command table of `wire`, and the load generator uses `tls`.
-    ("xtask", &["wire", "testkit", "tls"]),
+    ("xtask", &["wire", "machine", "testkit", "tls"]),
 ];
 
 /// The binary crate, which may depend on every other crate.

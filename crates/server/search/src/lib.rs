@@ -1,0 +1,35 @@
+//! The engine of the `FT.*` commands: index definitions, indexes, queries and their replies.
+//!
+//! An [`Index`] owns a copy of each of its documents, so a query needs nothing but `&Index` and
+//! can run on any thread. See `docs/internals/search-engine.md`.
+#![forbid(unsafe_code)]
+
+mod aggregate;
+mod args;
+mod budget;
+mod column;
+mod definition;
+mod document;
+mod error;
+mod expression;
+mod index;
+mod language;
+mod limits;
+mod order;
+mod plan;
+mod query;
+mod request;
+mod results;
+mod search;
+mod source;
+#[cfg(test)]
+mod tests;
+mod value;
+mod words;
+
+pub use aggregate::Cursor;
+pub use budget::Budget;
+pub use definition::Definition;
+pub use document::{Document, HashFields, KeyType};
+pub use error::Error;
+pub use index::{Index, Progress};
