@@ -75,7 +75,8 @@ fn info_counts_clients() {
     });
     let text = client.line("INFO everything");
     let mut names: Vec<&str> = text.lines().filter_map(|line| line.split(':').next()).collect();
-    names.retain(|name| !name.is_empty());
+    // As in Redis, each module has a line with that name.
+    names.retain(|name| !name.is_empty() && *name != "module");
     let count = names.len();
     names.sort_unstable();
     names.dedup();

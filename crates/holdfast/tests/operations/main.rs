@@ -26,6 +26,7 @@ mod restart;
 mod restricted_users;
 mod safe_stop;
 mod saving;
+mod search;
 mod shared_directory;
 mod slow_consumers;
 #[expect(dead_code, reason = "the peer tests use all fixtures")]

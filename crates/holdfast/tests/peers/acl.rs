@@ -15,6 +15,8 @@ const NAMES: [&str; 8] = ["a1", "a2", "b1", "b2", "c", "0", "1", "2"];
 const PATTERNS: [&str; 8] = ["a*", "b*", "?1", "[ab]2", "c", "[0-2]", "*2", "??"];
 /// Options that introduce keys or change their permissions.
 const OPTIONS: [&str; 6] = ["store", "get", "by", "keys", "streams", "db"];
+/// The peers are built without modules, whose categories come last.
+const SHARED_CATEGORIES: &[&str] = category::NAMES.split_at(category::IN_JSON.ilog2() as usize).0;
 
 fn pick<'a, T>(items: &'a [T], rng: &mut Rng) -> &'a T {
     &items[rng.below(items.len() as u64) as usize]
@@ -35,7 +37,7 @@ fn selector(commands: &[&Command], with_databases: bool, rng: &mut Rng) -> Vec<S
     for _ in 0..rng.below(12) {
         let sign = pick(&["+", "-"], rng);
         rules.push(match rng.below(8) {
-            0 => format!("{sign}@{}", pick(&category::NAMES, rng)),
+            0 => format!("{sign}@{}", pick(SHARED_CATEGORIES, rng)),
             1 => format!("{sign}{}", pick(commands, rng).full_name()),
             2 => format!("{sign}{}", pick(&["config", "config|get", "client", "select"], rng)),
             3 => format!("+{}|{}", pick(&["select", "get", "echo"], rng), pick(&NAMES, rng)),
@@ -184,7 +186,7 @@ fn every_command_has_the_categories_and_key_permissions_of_the_oldest_server_wit
 }
 
 /// Requests on one connection, which end as a restricted user.
-const SESSION: &str = "ACL CAT;ACL CAT nosuch;ACL CAT a b;ACL GENPASS 0;ACL GENPASS x;\
+const SESSION: &str = "ACL CAT nosuch;ACL CAT a b;ACL GENPASS 0;ACL GENPASS x;\
     ACL GENPASS 1 2;ACL LOG x;ACL LOG -1;ACL LOG 1 2;ACL LOAD;ACL SAVE;ACL GETUSER u;\
     ACL DELUSER u default;ACL SETUSER u (+get;ACL SETUSER u %~a;ACL SETUSER u %RR~a;\
     ACL SETUSER u ~* ~a;ACL SETUSER u &* &a;ACL SETUSER u <x;ACL SETUSER u #abc;\
@@ -206,6 +208,7 @@ const SESSION: &str = "ACL CAT;ACL CAT nosuch;ACL CAT a b;ACL GENPASS 0;ACL GENP
 fn replies_and_the_log_match_redis_7_2() {
     let servers = [Server::start(), Program::Redis72.start()];
     let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
+    assert_eq!(ours.line("ACL CAT"), theirs.line("ACL CAT").replace(']', " json search]"));
     assert_same_replies(&mut ours, &mut theirs, SESSION.split(';'));
     let log = |client: &mut Client| {
         client.line("HELLO 3");

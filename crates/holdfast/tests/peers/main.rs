@@ -33,6 +33,7 @@ mod full_queues;
 mod full_sync;
 mod helm;
 mod introspection;
+mod langgraph;
 mod lossless_tools;
 mod lua_programs;
 mod manual_failover;

@@ -110,8 +110,8 @@ fn every_field_that_both_redis_8_and_valkey_have_is_reported() {
     for line in ["INFO", "CLIENT LIST", "MEMORY STATS"] {
         let [ours, mut missing, valkey] = servers.each_ref().map(|server| names(server, line));
         assert!(missing.len() > 20, "{line}: {missing:?}");
-        // Both list a built-in module, and the other field breaks older clients.
-        let omitted = ["module", "db.dict.rehashing.count"];
+        // This field breaks older clients.
+        let omitted = ["db.dict.rehashing.count"];
         missing.retain(|name| {
             valkey.contains(name) && !ours.contains(name) && !omitted.contains(&&**name)
         });

@@ -101,10 +101,10 @@ fn redis_7_replicates_himport_and_blmovem() {
 #[test]
 fn the_modules_of_the_official_image_are_skipped_with_a_warning() {
     let lines = "loadmodule /usr/local/lib/redis/modules/redisearch.so\nsearch-timeout 500\n\
-                 bf-error-rate 0.01\n";
+                 loadmodule redisbloom.so\nbf-error-rate 0.01\n";
     let server = ServerOptions::new(Program::Holdfast).config(lines).start();
-    server.dir.wait_for_log("The module redisearch.so is not loaded");
-    assert_eq!(server.client().lines(&["CONFIG REWRITE", "MODULE LIST"]), ["+OK", "[]"]);
+    server.dir.wait_for_log("The module redisbloom.so is not loaded");
+    assert_eq!(server.client().lines(&["CONFIG REWRITE", "FT._LIST"]), ["+OK", "[]"]);
 }
 
 #[test]

@@ -38,7 +38,8 @@ pub const HEALTHY: u32 = 1 << 13;
 /// Closed for a user with ACL restrictions. No command demands it: such a user's requests are
 /// checked one by one, and then take the fast path.
 pub const RESTRICTED: u32 = 1 << 14;
-/// May read keys that its arguments do not name (SORT): a restricted user takes the slow path.
+/// May read keys that its arguments do not name (SORT, FT.*): a restricted user takes the slow
+/// path.
 pub const PATTERNS: u32 = 1 << 15;
 /// Reads or writes the dataset, which a lossless primary may do only under its lease.
 pub const DATA: u32 = 1 << 16;
@@ -104,6 +105,7 @@ pub fn demands(spec: &Command) -> u32 {
         (has(flag::PROTECTED), PROTECTED),
         (matches!(spec.id, Ping), HEALTHY),
         (matches!(spec.id, CommandId::Sort | CommandId::SortRo), PATTERNS),
+        (spec.group == wire::command::Group::Search, PATTERNS),
         (has(flag::WRITE) || has(flag::READONLY) && spec.id != CommandId::Lolwut, DATA),
         (matches!(spec.id, Eval | Evalsha | Fcall), DATA),
         (matches!(spec.id, CommandId::Auth | CommandId::Hello | CommandId::Scan), DEPLOYMENT),

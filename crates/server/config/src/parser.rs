@@ -151,7 +151,8 @@ impl Reader {
                 }
                 (name, [_]) if OBSOLETE.contains(&name) => {}
                 ("loadmodule", [path, ..]) if let Some(name) = bundled_module(path) => {
-                    self.config.skipped_modules.push(name);
+                    let is_built_in = matches!(name, "rejson.so" | "redisearch.so");
+                    self.config.skipped_modules.extend((!is_built_in).then_some(name));
                 }
                 (name, _) if is_module_setting(name) => {}
                 ("user", [user, rules @ ..]) => {

@@ -14,6 +14,7 @@ mod latency;
 mod lolwut;
 mod memory;
 mod migrate;
+mod module;
 mod persistence;
 mod pubsub;
 mod replication;
@@ -101,7 +102,7 @@ impl Node {
                 self.reset_statistics(cx.out);
                 reply.ok();
             }
-            CommandId::ModuleList => reply.array(0),
+            CommandId::ModuleList => module::list(self.clustering.is_some(), reply),
             CommandId::ModuleLoad | CommandId::ModuleLoadex => {
                 reply.error("ERR Error loading the extension: Holdfast does not support modules");
             }
@@ -249,7 +250,7 @@ impl Node {
         let mut keys = 0;
         for db in databases {
             keys += self.data.keyspace.len(db) as u64;
-            self.data.clear_database(db, &Proof::by_command());
+            self.data.flush_database(db, &Proof::by_command());
             self.data.effects.notify(Event::FLUSHED, db, b"");
         }
         // Propagate even if there were no keys: replicas may have some.

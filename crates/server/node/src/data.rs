@@ -111,9 +111,11 @@ impl Store {
         Context { data, reply, splices: &mut self.splices, block: &mut self.block }
     }
 
-    /// Whether there are keys or functions.
+    /// Whether there are keys, functions or search indexes.
     pub(crate) fn has_data(&self) -> bool {
-        !self.keyspace.is_empty() || !self.keyspace.functions.is_empty()
+        !self.keyspace.is_empty()
+            || !self.keyspace.functions.is_empty()
+            || !self.keyspace.index_definitions().is_empty()
     }
 }
 
@@ -127,6 +129,12 @@ impl Store {
 
     pub(crate) fn clear_database(&mut self, db: u32, _: &Proof) {
         self.keyspace.clear(db);
+    }
+
+    /// FLUSHDB, which also drops the search indexes of that database.
+    pub(crate) fn flush_database(&mut self, db: u32, proof: &Proof) {
+        self.keyspace.drop_indexes(db, &mut self.effects);
+        self.clear_database(db, proof);
     }
 
     pub(crate) fn clear_table(&mut self, db_slot: DbSlot, _: &Proof) {

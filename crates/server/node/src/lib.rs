@@ -24,6 +24,7 @@ mod file_owner;
 mod flows;
 mod fresh_start;
 mod hash_seed;
+mod index_waiters;
 mod isolation;
 mod listeners;
 mod long_reads;

@@ -8,7 +8,7 @@ use crate::delayed_request::DelayedRequest;
 use machine::{AnyMessage, ConnId, Job, Out, Ticket};
 use std::collections::VecDeque;
 use store::command::Cost;
-use store::frozen_read::{FrozenRead, SplicedReply};
+use store::frozen_read::{FrozenRead, ReadResult};
 
 /// A read whose client waits.
 pub(crate) struct LongRead {
@@ -71,12 +71,12 @@ impl LongReads {
         self.running.as_ref().is_some_and(|running| running.ticket == ticket)
     }
 
-    /// Takes the result of that job, and starts the next. Returns the reply if a client waits.
+    /// Takes the result of that job, and starts the next. Returns the result if a client waits.
     pub(crate) fn finish(
         &mut self,
         result: AnyMessage,
         out: &mut Out,
-    ) -> Option<(LongRead, SplicedReply)> {
+    ) -> Option<(LongRead, ReadResult)> {
         let read = self.running.take()?.read;
         self.start_next(out);
         Some((read?, *result.downcast().ok()?))

@@ -366,7 +366,7 @@ pub(crate) fn eviction_rule(config: &config::Config, now: Now) -> Option<Evictio
 
 fn data_bytes(keyspace: &Keyspace) -> u64 {
     let tables = (0..keyspace.databases()).flat_map(|db| keyspace.tables(db));
-    tables.map(|(_, table)| bytes_of(table)).sum()
+    tables.map(|(_, table)| bytes_of(table)).sum::<u64>() + keyspace.index_bytes() as u64
 }
 
 fn bytes_of(table: &Table) -> u64 {

@@ -8,6 +8,7 @@ use crate::data::Store;
 use crate::debug_switches::DebugSwitches;
 use crate::failover::Failover;
 use crate::file_owner::{FileIds, FileOwner};
+use crate::index_waiters::IndexWaiters;
 use crate::isolation::Isolation;
 use crate::listeners::Listeners;
 use crate::long_reads::LongReads;
@@ -104,6 +105,7 @@ pub struct Node {
     pub(crate) listings: ClientLists,
     pub(crate) long_reads: LongReads,
     pub(crate) long_writes: LongWrites,
+    pub(crate) index_waiters: IndexWaiters,
     pub(crate) turns: Turns,
     pub(crate) usage: Usage,
     pub(crate) user_pacing: UserPacing,
@@ -230,6 +232,7 @@ impl Node {
             listings: ClientLists::default(),
             long_reads: LongReads::default(),
             long_writes: LongWrites::default(),
+            index_waiters: IndexWaiters::default(),
             turns: Turns::default(),
             usage: Usage::default(),
             user_pacing: UserPacing::default(),
@@ -407,6 +410,7 @@ impl Node {
         self.advance_role_check(now, out);
         self.advance_acl_file(now, out);
         self.advance_long_write(now, out);
+        self.advance_indexes(units, now, out);
         self.run_postponed(now, out);
         if self.scripting.paused().is_some() {
             // A postponed script has begun, and no snapshot may have its first writes.

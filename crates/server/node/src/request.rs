@@ -21,6 +21,7 @@ mod refusal;
 mod script;
 mod script_guard;
 mod script_host;
+mod search;
 mod slot_scan;
 mod transaction;
 mod user_limits;

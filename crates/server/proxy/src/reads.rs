@@ -11,6 +11,9 @@ pub(crate) fn is_replica_read(spec: &Command) -> bool {
         // TOUCH is meant for the primary's eviction, and EVAL_RO has to reach its script cache.
         && !matches!(spec.id, CommandId::Touch | CommandId::EvalRo)
         && !shows_local_state(spec.id)
+        // A cursor exists only on the server that has opened it.
+        && spec.id != CommandId::FtAggregate
+        && spec.parent != Some(CommandId::FtCursor)
 }
 
 /// Whether a reply has access times or counters that are not replicated.

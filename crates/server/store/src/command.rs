@@ -17,6 +17,7 @@ mod hash;
 mod hyperloglog;
 mod incr;
 mod increx;
+mod json;
 mod lcs;
 mod list;
 mod long_double;
@@ -26,6 +27,7 @@ mod rename_copy;
 mod sampling;
 mod scan_keys;
 mod scan_members;
+pub mod search;
 mod set;
 mod set_options;
 mod sort;
@@ -138,8 +140,11 @@ pub struct Counters {
     pub unshared: bool,
     /// Whether a script issued the command.
     pub in_script: bool,
-    /// The user may not read every key, so SORT rejects BY and GET patterns.
+    /// The user may not use all keys that the request could reach without naming them. SORT then
+    /// rejects BY and GET patterns, and an FT command its index.
     pub denies_patterns: bool,
+    /// The memory that a query of an index may take, if the server knows its limit.
+    pub max_query_bytes: Option<usize>,
     /// SCAN stops after this slot, and returns the cursor of the next one.
     pub last_scanned_slot: Option<u16>,
     /// `import-mode`: a time that has passed is stored, instead of deleting the key.
@@ -194,7 +199,7 @@ pub fn handler(id: CommandId) -> Option<Handler> {
 const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
     let mut table = [None; wire::command::COUNT];
     let mut family = 0;
-    let families: [&[(CommandId, Handler)]; 25] = [
+    let families: [&[(CommandId, Handler)]; 27] = [
         string::HANDLERS,
         substring::HANDLERS,
         incr::HANDLERS,
@@ -220,6 +225,8 @@ const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
         list::HANDLERS,
         sort::HANDLERS,
         stream::HANDLERS,
+        json::HANDLERS,
+        search::HANDLERS,
     ];
     while family < families.len() {
         let mut row = 0;

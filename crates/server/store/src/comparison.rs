@@ -7,6 +7,7 @@
 mod value_digest;
 
 use crate::functions::Functions;
+use crate::indexes::Definitions;
 use crate::keyspace::{DbSlot, Keyspace};
 use crate::snapshot::Records;
 use crate::table::EntryRef;
@@ -29,10 +30,12 @@ const MAX_KEYS: usize = 2 * RANGE_KEYS;
 /// A name shows this many bytes of a key.
 const NAME_BYTES: usize = 64;
 
-/// The keys of a range at one instant. The first range also has the function libraries.
+/// The keys of a range at one instant. The first range also has the function libraries and the
+/// definitions of the indexes.
 pub struct CapturedRange {
     records: Records,
     libraries: Functions,
+    indexes: Definitions,
 }
 
 /// What a copy has in a range.
@@ -40,7 +43,7 @@ pub struct CapturedRange {
 pub struct RangeDigest {
     /// The digest of everything.
     pub total: u64,
-    /// The number of keys and libraries.
+    /// The number of keys, libraries, indexes and aliases.
     pub count: u64,
     /// On request, the digest and the printable name of each.
     pub entries: Vec<(u64, String)>,
@@ -75,9 +78,9 @@ impl CapturedRange {
         range: Range<Position>,
         mut accepts: impl FnMut(EntryRef<'_>) -> bool,
     ) -> (Self, Position) {
-        let libraries =
-            if range.start == 0 { keyspace.functions.clone() } else { Functions::default() };
-        let mut captured = CapturedRange { records: Records::default(), libraries };
+        let keyless = || (keyspace.functions.clone(), keyspace.index_definitions.clone());
+        let (libraries, indexes) = if range.start == 0 { keyless() } else { Default::default() };
+        let mut captured = CapturedRange { records: Records::default(), libraries, indexes };
         let (mut next, mut entries) = (range.start, Vec::new());
         while next < range.end {
             let db = split(next).0.db();
@@ -103,6 +106,9 @@ impl CapturedRange {
         };
         for (name, text) in self.libraries.iter() {
             add(chain(u64::MAX, of_bytes(text)), &|| printable("library ", name));
+        }
+        for (name, command) in self.indexes.commands() {
+            add(chain(u64::MAX, of_bytes(&command)), &|| printable("index ", name));
         }
         for record in self.records.iter() {
             let prefix =

@@ -91,6 +91,7 @@ impl Digest {
             }
             Large::Hash(map) => map.each(|item| self.join_pair(item.key, item.value)),
             Large::ExpiringHash(map) => self.add_expiring(ExpiringRef::Map(map)),
+            Large::Module(value) => self.chain(&value.save()),
             Large::Stream(stream) => stream.log.from(Id::MIN).for_each(|entry| {
                 self.chain(format!("{}.{}", entry.id.ms, entry.id.seq).as_bytes());
                 entry.pairs().flatten().for_each(|word| word.with(|text| self.chain(text)));

@@ -139,6 +139,21 @@ impl Event {
     pub const XSETID: Event = event(b't', "xsetid");
     pub const XTRIM: Event = event(b't', "xtrim");
 
+    pub const JSON_ARRAPPEND: Event = event(b'd', "json.arrappend");
+    pub const JSON_ARRINSERT: Event = event(b'd', "json.arrinsert");
+    pub const JSON_ARRPOP: Event = event(b'd', "json.arrpop");
+    pub const JSON_ARRTRIM: Event = event(b'd', "json.arrtrim");
+    pub const JSON_CLEAR: Event = event(b'd', "json.clear");
+    pub const JSON_DEL: Event = event(b'd', "json.del");
+    pub const JSON_MERGE: Event = event(b'd', "json.merge");
+    pub const JSON_MSET: Event = event(b'd', "json.mset");
+    pub const JSON_NUMINCRBY: Event = event(b'd', "json.numincrby");
+    pub const JSON_NUMMULTBY: Event = event(b'd', "json.nummultby");
+    pub const JSON_NUMPOWBY: Event = event(b'd', "json.numpowby");
+    pub const JSON_SET: Event = event(b'd', "json.set");
+    pub const JSON_STRAPPEND: Event = event(b'd', "json.strappend");
+    pub const JSON_TOGGLE: Event = event(b'd', "json.toggle");
+
     /// The database was emptied; there is no key to name.
     pub const FLUSHED: Event = Event { class: EventClasses::DATABASE, name: "flushed" };
     /// SWAPDB replaced the database's keys.

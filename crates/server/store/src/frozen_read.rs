@@ -6,6 +6,7 @@
 use crate::access::AccessClock;
 use crate::command::{Context, Counters, Data, Expired, Handler, Request};
 use crate::effects::Effects;
+use crate::indexes::{FrozenQuery, Rows};
 use crate::keyspace::{DbSlot, Keyspace};
 use crate::table::{EntryRef, Hash};
 use crate::thresholds::Thresholds;
@@ -37,7 +38,20 @@ pub(crate) struct FrozenRequest {
 }
 
 /// A read with everything that its handler needs.
-pub struct FrozenRead(FrozenRequest);
+pub struct FrozenRead(Work);
+
+enum Work {
+    Keys(Box<FrozenRequest>),
+    Query(FrozenQuery),
+}
+
+/// What a [`FrozenRead`] has found.
+pub enum ReadResult {
+    /// Its complete reply.
+    Reply(SplicedReply),
+    /// The rows for a cursor, which only the command thread can open.
+    Rows(Box<Rows>),
+}
 
 /// A reply as bytes and the shared parts between them.
 pub struct SplicedReply {
@@ -121,13 +135,32 @@ impl FrozenRead {
                 frozen.add(entry);
             }
         }
-        FrozenRead(frozen)
+        FrozenRead(Work::Keys(Box::new(frozen)))
     }
 
     /// Runs the handler, and releases the keys.
-    pub fn run(mut self, expected_len: usize) -> SplicedReply {
-        let (bytes, splices) = self.0.run(&mut Effects::default(), expected_len);
-        SplicedReply::of(bytes, splices)
+    pub fn run(self, expected_len: usize) -> ReadResult {
+        match self.0 {
+            Work::Keys(mut request) => {
+                let (bytes, splices) = request.run(&mut Effects::default(), expected_len);
+                ReadResult::Reply(SplicedReply::of(bytes, splices))
+            }
+            Work::Query(query) => query.run(),
+        }
+    }
+
+    pub(crate) fn of_query(query: FrozenQuery) -> Self {
+        FrozenRead(Work::Query(query))
+    }
+}
+
+impl ReadResult {
+    /// Completes the read on the command thread.
+    pub fn into_reply(self, keyspace: &mut Keyspace, now: u64) -> SplicedReply {
+        match self {
+            ReadResult::Reply(reply) => reply,
+            ReadResult::Rows(rows) => rows.open(keyspace, now),
+        }
     }
 }
 

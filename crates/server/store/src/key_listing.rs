@@ -166,7 +166,7 @@ impl FoundKeys {
     #[inline]
     fn add(&mut self, entry: EntryRef<'_>) {
         let is_other =
-            |kind: &Vec<u8>| !kind.eq_ignore_ascii_case(entry.view().kind().name().as_bytes());
+            |kind: &Vec<u8>| !kind.eq_ignore_ascii_case(entry.view().type_name().as_bytes());
         if is_expired(entry, self.now, self.expired) || self.kind.as_ref().is_some_and(is_other) {
             return;
         }

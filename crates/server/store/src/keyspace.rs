@@ -1,5 +1,6 @@
 //! The keyspace: databases, their hash tables, and the incremental snapshot traversal.
 
+mod indexes;
 mod listing;
 mod slotted;
 mod undo;
@@ -7,6 +8,7 @@ mod undo;
 use crate::evict::EvictionPool;
 pub use crate::expire::{ExpireCycle, Reclaimed};
 use crate::functions::Functions;
+use crate::indexes::{Definitions, LiveIndexes};
 use crate::lazy_free::LazyFreeQueue;
 use crate::random::Random;
 use crate::snapshot::Snapshot;
@@ -50,6 +52,7 @@ pub struct Keyspace {
     databases: Vec<Database>,
     /// Function libraries, which belong to no database.
     pub functions: Functions,
+    pub(crate) index_definitions: Definitions,
     /// What atomic slot migration stores with the data.
     pub migration: MigrationState,
     /// The scripts of a loaded file, until the script cache takes them.
@@ -124,6 +127,7 @@ impl Keyspace {
         Keyspace {
             databases,
             functions: Functions::default(),
+            index_definitions: Definitions::default(),
             migration: MigrationState::default(),
             loaded_scripts: Vec::new(),
             hasher,
@@ -403,6 +407,7 @@ impl Keyspace {
     /// Swaps two databases. `now` decides which watched keys have expired.
     pub fn swap(&mut self, a: u32, b: u32, now: u64) {
         self.complete_listing();
+        self.forget_indexes(a.min(b));
         self.touch_swapped(a, b, now);
         if let Some(log) = self.snapshot.recording_undo_log() {
             log.save_tables(Step::Swap(a, b));
@@ -428,6 +433,7 @@ impl Keyspace {
     /// [`Keyspace::take_discarded`].
     pub fn clear(&mut self, db: u32) {
         self.complete_listing();
+        self.forget_indexes(db);
         self.touch_all(db, None);
         self.migration.flushes += 1;
         let slotted = matches!(self.databases[db as usize], Database::Slotted(_));
@@ -457,7 +463,8 @@ impl Keyspace {
     pub fn sibling(&mut self) -> Self {
         let random = Random::new(self.random.number());
         let sibling = Self::empty(self.databases(), self.is_slotted(), self.hasher, random);
-        Keyspace { functions: self.functions.clone(), ..sibling }
+        let index_definitions = self.index_definitions.clone();
+        Keyspace { functions: self.functions.clone(), index_definitions, ..sibling }
     }
 
     /// Creates one empty database with the same hasher, which the collections in it depend on.
@@ -470,6 +477,7 @@ impl Keyspace {
     pub fn adopt(&mut self, sibling: Keyspace) {
         assert!(self.hasher == sibling.hasher, "the hasher has changed during a load");
         (self.functions, self.loaded_scripts) = (sibling.functions, sibling.loaded_scripts);
+        self.index_definitions = sibling.index_definitions;
         self.migration.markers = sibling.migration.markers;
         self.migration.loaded_open_slots = sibling.migration.loaded_open_slots;
         for (db, database) in sibling.databases.into_iter().enumerate() {
@@ -586,9 +594,9 @@ impl Keyspace {
         std::mem::take(self.snapshot.dropped())
     }
 
-    /// Returns the bytes of removed collections waiting to be freed.
+    /// Returns the bytes of removed values that wait to be freed, or to leave an index.
     pub fn dropped_bytes(&self) -> usize {
-        self.snapshot.dropped_bytes()
+        self.snapshot.dropped_bytes() + self.snapshot.indexes().map_or(0, LiveIndexes::stale_bytes)
     }
 
     /// Returns the snapshot state and its captured records.

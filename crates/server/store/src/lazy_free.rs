@@ -1,6 +1,7 @@
 //! Lazy freeing: large collections are slow to drop, so a background thread frees them.
 
 use crate::value::Large;
+use std::any::Any;
 
 /// Collections waiting to be freed.
 #[derive(Default, Debug)]
@@ -11,6 +12,9 @@ pub struct LazyFreeQueue {
     bytes: usize,
     /// Clones from an aborted snapshot. Most of their memory is still shared with live keys.
     clones: Vec<Large>,
+    /// Indexes and cursors, which no snapshot shares, and their size in bytes.
+    derived: Vec<Box<dyn Any + Send>>,
+    derived_bytes: usize,
 }
 
 impl LazyFreeQueue {
@@ -25,19 +29,36 @@ impl LazyFreeQueue {
         self.clones.extend(clones);
     }
 
-    /// Whether the queue is empty.
-    pub fn is_empty(&self) -> bool {
-        self.orphans.is_empty() && self.clones.is_empty()
+    /// Queues something that was derived from the keys.
+    pub(crate) fn push_derived(&mut self, bytes: usize, derived: impl Any + Send) {
+        self.derived_bytes += bytes;
+        self.derived.push(Box::new(derived));
     }
 
-    /// Returns the bytes of queued collections that were removed from the keyspace.
+    /// Takes over the contents of another queue.
+    pub(crate) fn append(&mut self, other: LazyFreeQueue) {
+        self.orphans.extend(other.orphans);
+        self.bytes += other.bytes;
+        self.clones.extend(other.clones);
+        self.derived.extend(other.derived);
+        self.derived_bytes += other.derived_bytes;
+    }
+
+    /// Whether the queue is empty.
+    pub fn is_empty(&self) -> bool {
+        self.orphans.is_empty() && self.clones.is_empty() && self.derived.is_empty()
+    }
+
+    /// Returns the bytes of the queued collections and indexes that were removed from the keyspace.
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.derived_bytes
     }
 
     /// Frees everything, calling `pause` periodically. Returns how many of [`LazyFreeQueue::bytes`]
     /// stay allocated because they are shared.
     pub fn free(self, pause: &mut dyn FnMut()) -> usize {
+        // An index may share the documents among the orphans.
+        drop(self.derived);
         for clone in self.clones {
             clone.free(pause);
         }

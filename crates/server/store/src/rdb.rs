@@ -17,6 +17,7 @@ mod error;
 mod format;
 mod load;
 pub mod lzf;
+mod module_id;
 pub mod payload;
 mod reader;
 mod stream_node;

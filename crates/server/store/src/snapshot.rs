@@ -5,6 +5,7 @@
 //! RDB. Large values are shared copy-on-write.
 
 use crate::cow_accounting::CowAccounting;
+use crate::indexes::LiveIndexes;
 use crate::key_listing::KeyListing;
 use crate::lazy_free::LazyFreeQueue;
 use crate::table::EntryRef;
@@ -36,7 +37,8 @@ pub struct Snapshot {
     /// Whether changes go into `undo_log`.
     records_undo: bool,
     listing: Option<Box<KeyListing>>,
-    /// Whether writes must be reported: for a snapshot, WATCH, the undo log or a listing.
+    indexes: Option<Box<LiveIndexes>>,
+    /// Whether writes must be reported: for a snapshot, WATCH, the undo log, a listing or an index.
     observes_writes: bool,
 }
 
@@ -87,7 +89,7 @@ impl Snapshot {
         self.running
     }
 
-    /// Whether a snapshot, WATCH, the undo log or a listing needs to observe writes.
+    /// Whether a snapshot, WATCH, the undo log, a listing or an index needs to observe writes.
     #[inline]
     pub(crate) fn observes_writes(&self) -> bool {
         self.observes_writes
@@ -138,9 +140,31 @@ impl Snapshot {
         previous
     }
 
+    #[inline]
+    pub(crate) fn indexes(&self) -> Option<&LiveIndexes> {
+        self.indexes.as_deref()
+    }
+
+    #[inline]
+    pub(crate) fn indexes_mut(&mut self) -> Option<&mut LiveIndexes> {
+        self.indexes.as_deref_mut()
+    }
+
+    pub(crate) fn replace_indexes(
+        &mut self,
+        indexes: Option<Box<LiveIndexes>>,
+    ) -> Option<Box<LiveIndexes>> {
+        let previous = std::mem::replace(&mut self.indexes, indexes);
+        self.update_observers();
+        previous
+    }
+
     fn update_observers(&mut self) {
-        self.observes_writes =
-            self.running || self.records_undo || !self.watched.is_empty() || self.listing.is_some();
+        self.observes_writes = self.running
+            || self.records_undo
+            || !self.watched.is_empty()
+            || self.listing.is_some()
+            || self.indexes.is_some();
     }
 
     /// Returns the number of captured entries.

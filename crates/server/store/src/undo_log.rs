@@ -1,5 +1,6 @@
 //! The state that a script has overwritten, from which its writes can be undone.
 
+use crate::indexes::Definitions;
 use crate::keyspace::DbSlot;
 use crate::table::{EntryRef, Hash, Table};
 use crate::value::EntryCopy;
@@ -28,6 +29,8 @@ pub(crate) enum Step {
     Flush(DbSlot),
     /// Two databases were swapped.
     Swap(u32, u32),
+    /// A flush has dropped these indexes.
+    Indexes(Definitions),
 }
 
 /// What a key was before a change.
@@ -49,7 +52,7 @@ impl UndoLog {
     pub fn changed_keys(&self) -> impl Iterator<Item = Option<Hash>> {
         self.steps.iter().map(|step| match step {
             Step::Key { hash, .. } => Some(*hash),
-            Step::Flush(_) | Step::Swap(..) => None,
+            Step::Flush(_) | Step::Swap(..) | Step::Indexes(_) => None,
         })
     }
 

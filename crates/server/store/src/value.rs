@@ -16,6 +16,7 @@ pub use large::{Large, Packing};
 pub use pages::{PAGE, Page, Pages};
 
 use crate::hash::PackedExpiring;
+use crate::module::ModuleValue;
 use std::sync::Arc;
 
 /// Strings up to this length live inside their entry; longer ones in an allocation of their own.
@@ -38,22 +39,10 @@ pub enum Kind {
     Zset = 3,
     /// A hash.
     Hash = 4,
+    /// A type that Redis implements as a module.
+    Module = 5,
     /// A stream.
     Stream = 6,
-}
-
-impl Kind {
-    /// Returns the name that TYPE replies with.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Kind::String => "string",
-            Kind::List => "list",
-            Kind::Set => "set",
-            Kind::Zset => "zset",
-            Kind::Hash => "hash",
-            Kind::Stream => "stream",
-        }
-    }
 }
 
 /// A heap-allocated string.
@@ -188,7 +177,7 @@ pub enum View<'a> {
     Large(&'a Large),
 }
 
-impl View<'_> {
+impl<'a> View<'a> {
     /// Its type.
     #[inline]
     pub fn kind(self) -> Kind {
@@ -197,6 +186,25 @@ impl View<'_> {
             View::Packed(packing, _) => packing.kind(),
             View::Large(large) => large.kind(),
         }
+    }
+
+    /// Returns the name that TYPE replies with.
+    pub fn type_name(self) -> &'static str {
+        match (self, self.kind()) {
+            (View::Large(Large::Module(value)), _) => value.module_type().name,
+            (_, Kind::String) => "string",
+            (_, Kind::List) => "list",
+            (_, Kind::Set) => "set",
+            (_, Kind::Zset) => "zset",
+            (_, Kind::Hash) => "hash",
+            (_, Kind::Module) => "module",
+            (_, Kind::Stream) => "stream",
+        }
+    }
+
+    /// Returns the value if it has this module type.
+    pub fn module<T: ModuleValue>(self) -> Option<&'a T> {
+        if let View::Large(Large::Module(value)) = self { value.downcast() } else { None }
     }
 
     /// What the table records about the value, if it has an extension.

@@ -107,7 +107,7 @@ fn elements(large: &Large) -> usize {
     match large {
         Large::Set(map) | Large::Hash(map) => map.len(),
         Large::Zset(zset) => 2 * ZsetRef::Large(zset).len(),
-        Large::List(_) | Large::ExpiringHash(_) | Large::Stream(_) => 0,
+        Large::List(_) | Large::ExpiringHash(_) | Large::Stream(_) | Large::Module(_) => 0,
     }
 }
 

@@ -13,7 +13,7 @@ use planner::Slots;
 use survey::units;
 use transfer::discard::Proof;
 use transfer::target::Target;
-use wire::command::{CommandId, key_positions, uses};
+use wire::command::{CommandId, Group, key_positions, uses};
 use wire::slot::{SLOTS, slot};
 
 /// Begins the keys in which a mirror records its progress. They are never copied.
@@ -29,7 +29,13 @@ pub(super) enum Step<'s> {
     Swap,
     /// A FUNCTION subcommand for all primaries, which may be repeated.
     Function(Vec<&'s [u8]>),
+    /// A change of the search indexes, which may be repeated, on a target that is not a cluster.
+    Index,
 }
+
+/// Why a backup with a search index cannot be written to a cluster.
+pub(super) const INDEX_IN_CLUSTER: &str = "the source has a search index, and a cluster cannot \
+    have one. Use a single server or replica set as the target, or only the keys with --match '*'";
 
 pub(super) struct Replay<'r> {
     /// For each slot, the first command that the target lacks.
@@ -136,7 +142,11 @@ impl<'r> Replay<'r> {
             CommandId::FunctionRestore | CommandId::FunctionDelete | CommandId::FunctionFlush => {
                 Step::Function(words.to_vec())
             }
-            _ => return Err(refusal(entry, "is unknown")),
+            _ if wire::command::get(id).group != Group::Search => {
+                return Err(refusal(entry, "is unknown"));
+            }
+            _ if self.is_cluster => return Err(Error::Refused(INDEX_IN_CLUSTER.into())),
+            _ => Step::Index,
         }))
     }
 
@@ -149,7 +159,7 @@ impl<'r> Replay<'r> {
     ) -> Result<()> {
         let applied = match step {
             Step::Write { key, raw } => target.write(entry.database, key, raw, 1),
-            Step::Swap => target.write(0, b"", entry.raw, 1),
+            Step::Swap | Step::Index => target.write(0, b"", entry.raw, 1),
             Step::Flush { slots, database } => {
                 // These keys were written from the backup, and the source has deleted them too.
                 let is_doomed = |key: &[u8]| slots.contains(slot(key)) && self.is_wanted(key);
@@ -160,8 +170,8 @@ impl<'r> Replay<'r> {
         applied.map_err(Error::Server)
     }
 
-    /// Writes the keys and function libraries of a snapshot. Returns how many of those keys have
-    /// expired.
+    /// Writes the keys, function libraries and search indexes of a snapshot. Returns how many of
+    /// those keys have expired.
     pub(super) fn load(
         &self,
         (archive, shard): (&Archive, &Shard),
@@ -180,6 +190,12 @@ impl<'r> Replay<'r> {
                     }
                 }
                 Record::Function(text) if self.pattern.is_none() => target.load_library(text),
+                Record::Index(_) if self.pattern.is_none() && self.is_cluster => {
+                    return Err(Error::Refused(INDEX_IN_CLUSTER.into()));
+                }
+                Record::Index(command) if self.pattern.is_none() => {
+                    target.write(0, b"", command, 1)
+                }
                 _ => Ok(()),
             };
             written.map_err(Error::Server)
@@ -248,6 +264,7 @@ fn split<'w>(id: CommandId, words: &[&'w [u8]], index: usize) -> Option<Vec<&'w 
     match id {
         CommandId::Del | CommandId::Unlink => Some(vec![words[0], words[index]]),
         CommandId::Mset | CommandId::Msetnx => set(),
+        CommandId::JsonMset => Some([&[&b"JSON.SET"[..]], words.get(index..index + 3)?].concat()),
         CommandId::Msetex => {
             let options = words.get(2 + 2 * usize::from(command::number::<u16>(words, 1)?)..)?;
             let is_condition =
@@ -283,6 +300,7 @@ mod tests {
             match step {
                 Step::Write { raw, .. } => drop(command::parse(raw, &mut words)),
                 Step::Function(all) => words = all,
+                Step::Index => words.push(b"index"),
                 Step::Flush { .. } | Step::Swap => words.push(b"other"),
             }
             lines.push(words.join(&b' ').escape_ascii().to_string());
@@ -313,6 +331,10 @@ mod tests {
             ("SWAPDB 0 1", None, true, None),
             ("FUNCTION LOAD code", None, true, Some("FUNCTION LOAD REPLACE code")),
             ("FUNCTION FLUSH", Some("a"), true, Some("")),
+            ("JSON.MSET a $ 1 b $ 2", None, true, Some("JSON.SET a $ 1;JSON.SET b $ 2")),
+            ("FT._DROPINDEXIFX books", None, false, Some("index")),
+            ("FT._DROPINDEXIFX books", None, true, None),
+            ("FT._DROPINDEXIFX books", Some("*"), true, Some("")),
         ] {
             assert_eq!(replay(line, pattern, is_cluster).as_deref(), expected, "{line}");
         }

@@ -15,6 +15,7 @@ use planner::{Member, Slots};
 use sha2::{Digest, Sha256};
 use std::io::{self, Read, Write};
 use std::time::Duration;
+use store::indexes::DEFINITION_FIELD;
 use store::rdb::{self, Batch, Item, KeyRead, Reader, Settings};
 use store::value::View;
 use survey::name;
@@ -78,6 +79,8 @@ impl<T: Write> Write for Summed<T> {
 pub(super) enum Record<'r> {
     Key(&'r KeyRead<'r>, Value<'r>),
     Function(&'r [u8]),
+    /// The encoded command that creates a search index or an alias.
+    Index(&'r [u8]),
 }
 
 pub(super) enum Value<'v> {
@@ -351,6 +354,9 @@ pub(super) fn read(
                     }
                 }
                 rdb::Read::Item(Item::Function(text)) => take(Record::Function(text))?,
+                rdb::Read::Item(Item::Aux { key, value }) if key == DEFINITION_FIELD.as_bytes() => {
+                    take(Record::Index(value))?;
+                }
                 rdb::Read::Item(_) => {}
             }
         }

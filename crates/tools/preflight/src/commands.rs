@@ -10,9 +10,7 @@ const ADMINISTRATIVE: [&str; 3] = ["backup", "module", "trimslots"];
 pub(crate) fn check(info: &Info, node: &str, report: &mut Report) {
     for (name, statistics) in info.with_prefix("cmdstat_") {
         let calls = number(statistics, "calls");
-        // The check of modules calls FT._LIST itself.
-        let is_used = calls > 0 && !name.eq_ignore_ascii_case("ft._list");
-        if let Some(finding) = assess(&name.to_ascii_lowercase()).filter(|_| is_used) {
+        if let Some(finding) = assess(&name.to_ascii_lowercase()).filter(|_| calls > 0) {
             report.add(node, finding).count += calls;
         }
     }
@@ -55,7 +53,8 @@ mod tests {
             ("config", None),
             ("config|get", None),
             ("acl|list", None),
-            ("json.set", Some(Severity::Blocker)),
+            ("json.set", None),
+            ("ft.sugadd", Some(Severity::Blocker)),
             ("xinfo|future", Some(Severity::Blocker)),
             ("cluster|future", Some(Severity::Warning)),
             ("backup|start", Some(Severity::Warning)),

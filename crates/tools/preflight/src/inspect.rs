@@ -2,16 +2,16 @@
 
 use crate::keys::Scan;
 use crate::report::{Check, Node, Report, Severity};
-use crate::{commands, settings, users};
+use crate::{commands, indexes, settings, users};
 use client::info::{Database, Info, attribute};
 use client::{Address, Connector, Endpoint, cluster_nodes};
 use std::ops::RangeInclusive;
 use wire::value::Value;
 
-/// Modules that are part of the server. Their commands and keys are still checked.
-const BUILT_IN_MODULES: [&str; 2] = ["lua", "vectorset"];
-/// Redis 8 loads these by default. Only their commands, keys and indexes are blockers.
-const BUNDLED_MODULES: [&str; 4] = ["bf", "ReJSON", "search", "timeseries"];
+/// Modules that are part of the server or of Holdfast. Their commands and keys are still checked.
+const BUILT_IN_MODULES: [&str; 5] = ["lua", "vectorset", "ReJSON", "json", "search"];
+/// Redis 8 loads these by default. Only their commands and keys are blockers.
+const BUNDLED_MODULES: [&str; 2] = ["bf", "timeseries"];
 
 /// The major and minor versions that migration is tested from.
 const TESTED: [(&str, RangeInclusive<(u32, u32)>); 2] =
@@ -184,7 +184,13 @@ impl<'i> Inspection<'i> {
 
     fn modules(&mut self, info: &Info) {
         let names = info.with_prefix("module").filter_map(|(_, value)| attribute(value, "name"));
-        for name in names.filter(|name| !BUILT_IN_MODULES.contains(name)) {
+        for name in names {
+            if name == "search" {
+                self.search_indexes(info.mode() == "cluster");
+            }
+            if BUILT_IN_MODULES.contains(&name) {
+                continue;
+            }
             let (severity, next_step) = if BUNDLED_MODULES.contains(&name) {
                 (Severity::Note, "Holdfast skips it. Any use of it is listed separately.")
             } else {
@@ -195,23 +201,20 @@ impl<'i> Inspection<'i> {
             };
             let finding = Check::Modules.finding(severity, name, "is loaded", next_step);
             self.report.add(&self.name, finding);
-            if name == "search" {
-                self.search_indexes();
-            }
         }
     }
 
     /// An index is not a key, and may not have been queried since the statistics were reset.
-    fn search_indexes(&mut self) {
+    fn search_indexes(&mut self, in_cluster: bool) {
         let reply = self.connector.query(self.address, &["FT._LIST"]);
         let Some(Value::Array(names)) = self.or_report(Check::Modules, "FT._LIST", reply) else {
             return;
         };
         for name in names.iter().filter_map(client::reply::text) {
-            let next_step = "Holdfast has no search. Stop using the index, and drop it.";
-            let finding =
-                Check::Modules.finding(Severity::Blocker, name, "is a search index", next_step);
-            self.report.add(&self.name, finding);
+            let reply = self.connector.query(self.address, &["FT.INFO", &name]);
+            if let Some(info) = self.or_report(Check::Modules, "FT.INFO", reply) {
+                self.report.add(&self.name, indexes::assess(&name, &info, in_cluster));
+            }
         }
     }
 

@@ -9,7 +9,8 @@ use std::io::{self, IsTerminal};
 use wire::value::Value;
 
 /// The replies of TYPE that need no finding. `none` is a key deleted since the SCAN.
-const LOADABLE: [&str; 7] = ["string", "list", "set", "zset", "hash", "stream", "none"];
+const LOADABLE: [&str; 8] =
+    ["string", "list", "set", "zset", "hash", "stream", "ReJSON-RL", "none"];
 /// The COUNT of SCAN: small enough not to delay the server's other clients.
 const BATCH: &str = "500";
 

@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 mod commands;
+mod indexes;
 mod inspect;
 mod keys;
 mod output;

@@ -59,6 +59,21 @@ impl User {
         })
     }
 
+    /// Whether a request may read, or else write, every key that begins with one of these prefixes.
+    pub fn may_use_prefixes(
+        &self,
+        (spec, args): (&Command, &[&[u8]]),
+        databases: Databases,
+        prefixes: &[Vec<u8>],
+        writes: bool,
+    ) -> bool {
+        let access = if writes { WRITE } else { READ };
+        self.selectors.iter().any(|selector| {
+            prefixes.iter().all(|prefix| selector.allows_prefix(prefix, access))
+                && check(selector, spec, args, databases).is_ok()
+        })
+    }
+
     /// Whether the user may read every key, and so see the names of any.
     pub fn may_read_all_keys(&self) -> bool {
         self.selectors.iter().any(|selector| selector.allows_every_key(READ))

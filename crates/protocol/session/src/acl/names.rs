@@ -6,8 +6,8 @@
 use super::user::{RuleError, has_spaces};
 use wire::command::{self, Command, CommandId, category};
 
-/// The categories of arrays and of the modules that come with Redis 8 and Valkey.
-const ABSENT_CATEGORIES: &str = "array bloom cms cuckoo json search tdigest timeseries topk";
+/// The categories of arrays and of the other modules that come with Redis 8 and Valkey.
+const ABSENT_CATEGORIES: &str = "array bloom cms cuckoo tdigest timeseries topk";
 
 /// The commands of Redis 8.8 and Valkey 9.1 that are not in the command table.
 const ABSENT_COMMANDS: &str = "arcount ardel ardelrange arget argetrange argrep arinfo arinsert \

@@ -103,6 +103,14 @@ impl Selector {
         self.keys.as_ref().is_none_or(|keys| keys.iter().any(grants))
     }
 
+    /// Whether one pattern grants `access` to every key that begins with `prefix`.
+    pub(super) fn allows_prefix(&self, prefix: &[u8], access: u8) -> bool {
+        let grants = |(pattern, has): &(Pattern, u8)| {
+            has & access != 0 && pattern.is_prefix && pattern.matches(prefix)
+        };
+        self.allows_every_key(access) || self.keys.iter().flatten().any(grants)
+    }
+
     /// A pattern of PSUBSCRIBE must equal an allowed pattern.
     pub(super) fn allows_channel(&self, name: &[u8], is_pattern: bool) -> bool {
         let grants =

@@ -159,9 +159,13 @@ pub mod category {
     pub const IN_TRANSACTION: u32 = 1 << 19;
     /// `@scripting`
     pub const IN_SCRIPTING: u32 = 1 << 20;
+    /// `@json`
+    pub const IN_JSON: u32 = 1 << 21;
+    /// `@search`
+    pub const IN_SEARCH: u32 = 1 << 22;
 
     /// Names by bit.
-    pub const NAMES: [&str; 21] = [
+    pub const NAMES: [&str; 23] = [
         "keyspace",
         "read",
         "write",
@@ -183,6 +187,8 @@ pub mod category {
         "connection",
         "transaction",
         "scripting",
+        "json",
+        "search",
     ];
 
     /// The bit of a category by its name without the `@`; case is ignored.
@@ -203,9 +209,11 @@ pub enum Group {
     Geo,
     Hash,
     Hyperloglog,
+    Json,
     List,
     Pubsub,
     Scripting,
+    Search,
     Sentinel,
     Server,
     Set,
@@ -226,9 +234,11 @@ impl Group {
             Self::Geo => "geo",
             Self::Hash => "hash",
             Self::Hyperloglog => "hyperloglog",
+            Self::Json => "json",
             Self::List => "list",
             Self::Pubsub => "pubsub",
             Self::Scripting => "scripting",
+            Self::Search => "search",
             Self::Sentinel => "sentinel",
             Self::Server => "server",
             Self::Set => "set",

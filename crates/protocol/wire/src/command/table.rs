@@ -7,9 +7,11 @@ mod generic;
 mod geo;
 mod hash;
 mod hyperloglog;
+mod json;
 mod list;
 mod pubsub;
 mod scripting;
+mod search;
 mod sentinel;
 mod server;
 mod set;
@@ -31,7 +33,7 @@ pub(super) const COUNT: usize = {
     count
 };
 
-const GROUPS: [(Group, &[Command]); 17] = [
+const GROUPS: [(Group, &[Command]); 19] = [
     (Group::Bitmap, &bitmap::ROWS),
     (Group::Cluster, &cluster::ROWS),
     (Group::Connection, &connection::ROWS),
@@ -39,9 +41,11 @@ const GROUPS: [(Group, &[Command]); 17] = [
     (Group::Geo, &geo::ROWS),
     (Group::Hash, &hash::ROWS),
     (Group::Hyperloglog, &hyperloglog::ROWS),
+    (Group::Json, &json::ROWS),
     (Group::List, &list::ROWS),
     (Group::Pubsub, &pubsub::ROWS),
     (Group::Scripting, &scripting::ROWS),
+    (Group::Search, &search::ROWS),
     (Group::Sentinel, &sentinel::ROWS),
     (Group::Server, &server::ROWS),
     (Group::Set, &set::ROWS),

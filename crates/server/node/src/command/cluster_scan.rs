@@ -119,7 +119,7 @@ impl Node {
                 self.data.expired == Expired::Ignore || !entry.is_expired(now.wall.millis());
             if is_live
                 && options.pattern.is_none_or(|pattern| glob::matches(pattern, entry.key()))
-                && options.kind.is_none_or(|kind| kind == entry.view().kind().name())
+                && options.kind.is_none_or(|kind| kind == entry.view().type_name())
             {
                 keys.push(entry.key().to_vec());
             }

@@ -135,8 +135,7 @@ impl Node {
                     field(&format!("errorstat_{word}"), &format!("count={count}"));
                 }
             }
-            // Modules are not supported.
-            "modules" => {}
+            "modules" => super::module::section(self.clustering.is_some(), &mut field),
             "cluster" => field("cluster_enabled", &u8::from(self.clustering.is_some())),
             "deployment" => {
                 self.deployment_section(now, &mut field);

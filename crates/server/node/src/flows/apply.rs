@@ -214,7 +214,7 @@ impl Node {
     fn empty(&mut self, databases: std::ops::Range<u32>) {
         for db in databases {
             self.data.changes += self.data.keyspace.len(db) as u64;
-            self.data.clear_database(db, &Proof::by_command());
+            self.data.flush_database(db, &Proof::by_command());
             self.data.effects.notify(Event::FLUSHED, db, b"");
         }
         self.commit(0, &[], &[]);

@@ -42,6 +42,7 @@ impl Node {
                 self.forward_to_target(db, taken, args);
             }
         }
+        self.data.keyspace.index_new_changes();
         if !self.data.effects.key_events().is_empty() {
             self.dispatch_key_events();
         }

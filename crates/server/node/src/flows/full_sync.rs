@@ -345,8 +345,7 @@ impl Node {
         }
         let (mark, aux) = (self.new_eof_mark(), self.sync_fields(now));
         let keyspace = &mut self.data.keyspace;
-        let form =
-            SnapshotFormat::rdb(self.config.rdb_options(now), format, &aux, &keyspace.functions);
+        let form = SnapshotFormat::rdb(self.config.rdb_options(now), format, &aux, keyspace);
         self.snapshot.begin_replicas(keyspace, form, replicas, mark, now.mono, out);
     }
 
@@ -359,9 +358,9 @@ impl Node {
         self.stream.force_select();
         self.send_fullresync(&waiting, self.stream.end(), false, out);
         let (mark, aux) = (self.new_eof_mark(), self.sync_fields(now));
-        let functions = &self.data.keyspace.functions;
+        let keyspace = &self.data.keyspace;
         let snapshot =
-            SnapshotFormat::rdb(self.config.rdb_options(now), Format::default(), &aux, functions)
+            SnapshotFormat::rdb(self.config.rdb_options(now), Format::default(), &aux, keyspace)
                 .without_keys();
         for conn in &waiting {
             out.queue(*conn, &[&b"$EOF:"[..], &mark, b"\r\n"].concat());

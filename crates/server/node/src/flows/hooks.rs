@@ -27,7 +27,7 @@ impl Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
             listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
             acl, certificates, slot_import, slot_pause, replays, isolation, proxy_start, member,
-            long_reads, long_writes, turns, usage, user_pacing,
+            long_reads, long_writes, index_waiters, turns, usage, user_pacing,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
@@ -64,6 +64,7 @@ impl Node {
         listings.forget(conn);
         long_reads.forget(conn);
         long_writes.forget(conn);
+        index_waiters.forget(conn);
         turns.forget(conn);
         user_pacing.forget(conn);
         monitors.forget(conn);
@@ -103,7 +104,7 @@ impl Node {
             rewriting: _, oom: _, file_ids: _, rescue: _, slot_stats: _,
             acl: _, slot_jobs: _, slot_markers: _, role: _, replays: _,
             shared: _, provisional: _, set_aside_files: _, proxy_start: _, own_hash_seed: _,
-            long_reads: _, usage: _,
+            long_reads: _, usage: _, index_waiters: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         earliest(&[

@@ -97,12 +97,7 @@ impl Node {
         aux.extend(self.script_fields());
         aux.push(("aof-base", u8::from(base).to_string()));
         let format = Format { extensions, vendor: self.config.memory.thresholds.rdb.vendor };
-        SnapshotFormat::rdb(
-            self.config.rdb_options(now),
-            format,
-            &aux,
-            &self.data.keyspace.functions,
-        )
+        SnapshotFormat::rdb(self.config.rdb_options(now), format, &aux, &self.data.keyspace)
     }
 
     /// The AUX fields with the shard's slot markers and a primary's open slots, if there are any.
@@ -125,7 +120,7 @@ impl Node {
         // Without replication, the file begins as that of Redis does.
         let encoder = store::aof::Encoder::new(last);
         let encoder = if self.stream.was_synced() { encoder.with_checksum() } else { encoder };
-        SnapshotFormat::commands(&first, encoder, &self.data.keyspace.functions)
+        SnapshotFormat::commands(&first, encoder, &self.data.keyspace)
     }
 
     /// Starts a save when a save point is reached.

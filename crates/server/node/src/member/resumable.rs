@@ -276,6 +276,9 @@ fn record<'r>(
 ) {
     let (waiting, is_queueing) = (session.waiting, session.transaction.queue.is_some());
     let Some(recorder) = session.recorder() else { return };
+    // A second run would return the next rows, and the client would miss these.
+    let has_written = has_written
+        || spec.is_some_and(|spec| spec.parent.unwrap_or(spec.id) == CommandId::FtCursor);
     if !has_written && !recorder.logs_reads && !is_queueing && spec.is_some_and(is_plain_read) {
         return;
     }

@@ -125,7 +125,7 @@ impl From<LoadError> for LoadFailure {
     fn from(error: LoadError) -> Self {
         let remedy = match error {
             LoadError::NoDatabase { db, .. } => Remedy::Database(db),
-            LoadError::Duplicate { .. } => Remedy::RestoreBackup,
+            LoadError::Duplicate { .. } | LoadError::Index(_) => Remedy::RestoreBackup,
         };
         LoadFailure { why: error.to_string(), remedy }
     }

@@ -508,7 +508,7 @@ fn warn_of(item: &Item, path: &str, out: &mut Out) {
         ),
         Item::ModuleAux { module } => format!(
             "has auxiliary data of the module type {module}, such as search index definitions. \
-             It is not loaded"
+             It is not loaded: create any indexes again with FT.CREATE"
         ),
         _ => return,
     };

@@ -439,11 +439,7 @@ impl Node {
         }
         self.data.counters.denies_patterns =
             session.closed_gates & self.specs[spec.id as usize].demands & gate::PATTERNS != 0
-                && !session.user().may_read_any_key(
-                    spec,
-                    call.request.args,
-                    self.databases_of(session),
-                );
+                && !self.may_use_unnamed_keys(spec, call.request.args, session);
         if self.is_importing() && self.specs[spec.id as usize].handler.is_some() {
             let outer = std::mem::replace(&mut self.data.expired, import_rule(spec, session));
             self.run(spec, session, call, cx);

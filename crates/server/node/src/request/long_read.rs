@@ -11,7 +11,7 @@ use store::command::{Cost, Estimator, Handler, Method, key_listing};
 use store::frozen_read::{FrozenRead, SplicedReply};
 use store::key_listing::KeyListing;
 use store::keyspace::DbSlot;
-use wire::command::{Command, key_positions};
+use wire::command::{Command, Group, key_positions};
 use wire::reply::Reply;
 
 /// The speed from which a command's time is predicted.
@@ -45,7 +45,9 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) -> bool {
         let db_slot = DbSlot::new(session.db, call.slot);
-        if self.long_writes.is_resuming_at(spec, call.request.args) {
+        if spec.group == Group::Search {
+            return self.divert_search(spec, session, call, cx);
+        } else if self.long_writes.is_resuming_at(spec, call.request.args) {
             return self.install_long_write(spec, db_slot, session, call, cx);
         }
         let data = self.data.at(db_slot, cx.now, cx.stamp, &self.config.memory.thresholds);
@@ -185,7 +187,7 @@ impl Node {
     }
 
     /// The memory that a further reply may take, if the server knows its limit.
-    fn free_memory(&self, out: &Out) -> Option<u64> {
+    pub(super) fn free_memory(&self, out: &Out) -> Option<u64> {
         let reserved = self.long_reads.running_bytes()
             + self.long_reads.queued_bytes()
             + self.long_writes.bytes();
@@ -203,7 +205,8 @@ impl Node {
 
     /// Takes the result of the read on the other thread.
     pub(crate) fn finish_long_read(&mut self, result: AnyMessage, now: Now, out: &mut Out) {
-        if let Some((read, reply)) = self.long_reads.finish(result, out) {
+        if let Some((read, result)) = self.long_reads.finish(result, out) {
+            let reply = result.into_reply(&mut self.data.keyspace, now.wall.millis());
             self.send_long_reply(&read, reply, now, out);
         }
     }

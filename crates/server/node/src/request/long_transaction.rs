@@ -9,7 +9,7 @@ use crate::node::Node;
 use session::{Awaited, Requests, Session};
 use std::collections::BTreeSet;
 use store::command::{Cost, Handler, Method, Request};
-use wire::command::{self, Command, CommandId, flag, key_positions};
+use wire::command::{self, Command, CommandId, Group, flag, key_positions};
 
 /// A queued command that can be computed before the commands in front of it.
 struct LongCommand {
@@ -28,6 +28,8 @@ impl Node {
     ) -> bool {
         if self.long_writes.is_resuming() || !self.may_defer_reply(session) {
             return false;
+        } else if self.await_queued_indexes(session, cx) {
+            return true;
         }
         let Some(LongCommand { index, handler, cost }) = self.longest_command(session, cx) else {
             return false;
@@ -52,8 +54,9 @@ impl Node {
         for index in 0..requests.len() {
             let (spec, args, _) = requests.get(index);
             let dispatch = self.specs[spec.id as usize];
-            // Another kind of command may change the database or the protocol, or yield.
-            let handler = dispatch.handler?;
+            // Another kind of command may change the database or the protocol, or yield. And the
+            // second run would not wait for the index of a query.
+            let handler = dispatch.handler.filter(|_| spec.group != Group::Search)?;
             let Some(estimate) = dispatch.estimator_for(&args) else { continue };
             let Lookahead { hash, db_slot, .. } = self.look_ahead_as(spec, session.db, &args);
             let data = self.data.at(db_slot, cx.now, cx.stamp, &self.config.memory.thresholds);
@@ -69,7 +72,12 @@ impl Node {
         longest.filter(|longest| !follows_write(requests, longest.index))
     }
 
-    fn queued_call<'a>(&self, spec: &'static Command, db: u32, args: &'a [&'a [u8]]) -> Call<'a> {
+    pub(super) fn queued_call<'a>(
+        &self,
+        spec: &'static Command,
+        db: u32,
+        args: &'a [&'a [u8]],
+    ) -> Call<'a> {
         let Lookahead { hash, db_slot, .. } = self.look_ahead_as(spec, db, args);
         let request = Request { args, hash, bodies: &[] };
         Call { spec: Some(spec), request, slot: db_slot.slot(), raw: &[] }

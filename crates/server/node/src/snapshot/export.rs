@@ -585,7 +585,7 @@ mod tests {
             let options = Options { compress: false, checksum: true, usage: Usage::Nothing };
             let paths = (FileId(1), "temporary".to_owned(), "target".to_owned());
             let now = Instant(0);
-            let form = SnapshotFormat::rdb(options, Default::default(), &[], &keyspace.functions);
+            let form = SnapshotFormat::rdb(options, Default::default(), &[], &keyspace);
             let export = Export::to_file(&mut keyspace, form, paths, now, &mut out);
             let (actions, appends) = (Vec::new(), VecDeque::new());
             Bench { keyspace, export, out, actions, appends, written: 0, jobs: 0 }

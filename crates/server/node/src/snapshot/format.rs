@@ -2,7 +2,7 @@
 
 use super::Aux;
 use store::aof;
-use store::functions::Functions;
+use store::keyspace::Keyspace;
 use store::rdb::{self, Encoded, Format, Options, Sizes};
 use store::snapshot::Records;
 
@@ -22,17 +22,19 @@ pub(crate) struct SnapshotFormat {
 
 impl SnapshotFormat {
     /// RDB format with these AUX fields.
-    pub(crate) fn rdb(options: Options, format: Format, aux: &Aux, functions: &Functions) -> Self {
+    pub(crate) fn rdb(options: Options, format: Format, aux: &Aux, keyspace: &Keyspace) -> Self {
         let aux: Vec<_> = aux.iter().map(|(name, value)| (*name, value.as_str())).collect();
         let (mut encoder, mut header) = (rdb::Encoder::new(options, format), Encoded::default());
-        encoder.begin(&aux, functions, &mut header);
+        encoder.begin(&aux, &keyspace.functions, &mut header);
+        encoder.indexes(keyspace.index_definitions(), &mut header);
         SnapshotFormat { encoder: Encoder::Rdb(Box::new(encoder)), header, format }
     }
 
     /// Command format, which begins with the annotations `first`.
-    pub(crate) fn commands(first: &str, mut encoder: aof::Encoder, functions: &Functions) -> Self {
+    pub(crate) fn commands(first: &str, mut encoder: aof::Encoder, keyspace: &Keyspace) -> Self {
         let mut header = Encoded::default();
-        encoder.begin(first, functions, &mut header);
+        encoder.begin(first, &keyspace.functions, &mut header);
+        encoder.indexes(keyspace.index_definitions(), &mut header);
         SnapshotFormat {
             encoder: Encoder::Commands(Box::new(encoder)),
             header,

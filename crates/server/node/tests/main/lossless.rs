@@ -8,6 +8,7 @@ mod counterexamples;
 mod replica_reads;
 mod replies;
 mod roles;
+mod search;
 
 use crate::deployment::{Client, Deployment, ip, line, show};
 use config::Config;

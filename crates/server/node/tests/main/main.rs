@@ -34,6 +34,7 @@ mod restart_policy;
 mod restarts;
 mod script_limit;
 mod scripts;
+mod search;
 mod sentinel_clients;
 mod streams;
 mod turns;

@@ -4,6 +4,7 @@
 use super::checksum::Section;
 use crate::functions::Functions;
 use crate::hash::ExpiringRef;
+use crate::indexes::Definitions;
 use crate::intset::Intset;
 use crate::list::{Content, List};
 use crate::map::Map;
@@ -16,6 +17,8 @@ use crate::zset::Zset;
 use std::sync::Arc;
 use wire::number::DoubleBuffer;
 use wire::request::{encode, put_count, put_word};
+
+const WHOLE: &str = "a module value is written by one command";
 
 /// Maximum elements per command.
 const ELEMENTS: usize = 64;
@@ -75,6 +78,15 @@ impl Encoder {
         self.add_to_checksum(out.since(start));
     }
 
+    /// Writes the definitions of the indexes, after [`Encoder::begin`].
+    pub fn indexes(&mut self, definitions: &Definitions, out: &mut Encoded) {
+        let start = out.mark();
+        for (_, command) in definitions.commands() {
+            out.tail().extend_from_slice(&command);
+        }
+        self.add_to_checksum(out.since(start));
+    }
+
     /// Encodes about one piece of a batch and returns whether the batch is complete. If not, call
     /// it again with the same batch before any other.
     pub fn records(&mut self, portion: &Records, out: &mut Encoded) -> bool {
@@ -125,6 +137,7 @@ fn name(kind: Kind) -> &'static [u8] {
         Kind::Zset => b"ZADD",
         Kind::Hash => b"HMSET",
         Kind::Stream => b"XADD",
+        Kind::Module => unreachable!("{WHOLE}"),
     }
 }
 
@@ -144,6 +157,11 @@ impl CommandBuilder {
             View::Big(big) if big.is_huge() => return put_huge(key, big, from, out),
             View::Big(big) => put_big(&[b"SET", key], big, out),
             View::Packed(packing, bytes) => self.packed(key, packing, bytes, out),
+            View::Large(Large::Module(value)) => {
+                let (name, argument) = value.module_type().create_command;
+                let words = [name.as_bytes(), key, argument.as_bytes(), &value.save()];
+                encode::<[u8]>(&words, out.tail());
+            }
             View::Large(large) => {
                 let end = out.len() + PIECE;
                 let mut at = from.unwrap_or(0);
@@ -201,6 +219,7 @@ impl CommandBuilder {
             }),
             Large::ExpiringHash(map) => self.expiring_fields(ExpiringRef::Map(map), at, to, out),
             Large::Zset(zset) => self.members(zset, at, to, out),
+            Large::Module(_) => unreachable!("{WHOLE}"),
             Large::Stream(stream) => {
                 let end = out.len() + PIECE;
                 stream.visit_parts(at, |part| {

@@ -4,18 +4,19 @@ use super::args::{clip, is};
 use super::sampling::REPEATED_MAX;
 use super::stream::LongReads;
 use super::zset::Combination;
-use super::{Data, Request, SHARE_FROM, geo, scan_keys, sort, stream, zset};
+use super::{Data, Request, SHARE_FROM, geo, json, scan_keys, sort, stream, zset};
 use crate::hash::HashRef;
 use crate::list::{ListRef, Side};
 use crate::set::SetRef;
 use crate::value::{Large, View};
 use crate::zset::ZsetRef;
+use ::json::Read;
 use wire::command::{self, CommandId};
 use wire::glob;
 use wire::number::{parse_i64, parse_usize};
 
 /// Any part of a collection below this size is quick to read.
-const SMALL_BYTES: usize = 128 << 10;
+pub(super) const SMALL_BYTES: usize = 128 << 10;
 /// What an element takes in a reply in addition to its size in memory.
 const FRAMING_BYTES: usize = 8;
 /// The same for the ID and the field names of a stream entry, which are stored in a short form.
@@ -83,7 +84,8 @@ impl Cost {
         self.reply_bytes + self.uncertain_bytes
     }
 
-    fn of_unknown_result(elements: usize) -> Self {
+    /// The cost of a read that visits this many elements.
+    pub fn of_unknown_result(elements: usize) -> Self {
         Cost {
             elements,
             reply_bytes: 0,
@@ -165,6 +167,31 @@ pub fn estimator(id: CommandId) -> Option<Estimator> {
         Id::Zunionstore => |data, request| Some(scored(data, request, Union)?.copied()),
         Id::Zinterstore => |data, request| Some(scored(data, request, Intersection)?.copied()),
         Id::Zdiffstore => |data, request| Some(scored(data, request, Difference)?.copied()),
+        // Only an attempt shows what a query costs: see `search::attempt`.
+        Id::FtSearch | Id::FtAggregate | Id::FtTagvals => |_, _| None,
+        Id::FtDropindex | Id::FtDropindexifx => |_, _| None,
+        _ => return json_estimator(id),
+    })
+}
+
+fn json_estimator(id: CommandId) -> Option<Estimator> {
+    use CommandId as Id;
+    Some(match id {
+        Id::JsonGet => |data, request| json::read_cost(Read::Get, data, request),
+        Id::JsonType => |data, request| json::read_cost(Read::Type, data, request),
+        Id::JsonStrlen => |data, request| json::read_cost(Read::StrLen, data, request),
+        Id::JsonArrlen => |data, request| json::read_cost(Read::ArrLen, data, request),
+        Id::JsonArrindex => |data, request| json::read_cost(Read::ArrIndex, data, request),
+        Id::JsonObjkeys => |data, request| json::read_cost(Read::ObjKeys, data, request),
+        Id::JsonObjlen => |data, request| json::read_cost(Read::ObjLen, data, request),
+        Id::JsonResp => |data, request| json::read_cost(Read::Resp, data, request),
+        Id::JsonMget => json::mget_cost,
+        Id::JsonSet | Id::JsonMerge | Id::JsonDel | Id::JsonForget => json::write_cost,
+        Id::JsonClear | Id::JsonToggle | Id::JsonStrappend => json::write_cost,
+        Id::JsonNumincrby | Id::JsonNummultby | Id::JsonNumpowby => json::write_cost,
+        Id::JsonArrappend | Id::JsonArrinsert | Id::JsonArrpop | Id::JsonArrtrim => {
+            json::write_cost
+        }
         _ => return None,
     })
 }

@@ -46,6 +46,6 @@ fn touch(cx: &mut Context<'_>, request: &Request<'_>) {
 }
 
 fn kind(cx: &mut Context<'_>, request: &Request<'_>) {
-    let kind = cx.data.read_no_touch(request.hash, request.arg(1)).map(|entry| entry.view().kind());
-    cx.reply.simple(kind.map_or("none", |kind| kind.name()));
+    let entry = cx.data.read_no_touch(request.hash, request.arg(1));
+    cx.reply.simple(entry.map_or("none", |entry| entry.view().type_name()));
 }

@@ -53,6 +53,7 @@ pub fn encoding_name(entry: EntryRef<'_>) -> &'static str {
         View::Packed(..) => "listpack",
         View::Large(Large::List(_)) => "quicklist",
         View::Large(Large::Stream(_)) => "stream",
+        View::Large(Large::Module(_)) => "raw",
         View::Large(Large::Set(_) | Large::Hash(_) | Large::ExpiringHash(_)) => "hashtable",
     }
 }

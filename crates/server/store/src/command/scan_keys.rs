@@ -156,7 +156,7 @@ impl<'a> ScanOptions<'a> {
 
     fn fits(&self, entry: EntryRef<'_>) -> bool {
         self.matches_pattern(entry.key())
-            && self.kind.is_none_or(|kind| is(kind, entry.view().kind().name()))
+            && self.kind.is_none_or(|kind| is(kind, entry.view().type_name()))
     }
 }
 

@@ -12,7 +12,7 @@ use crate::set::SetRef;
 use crate::simd::Simd;
 use crate::snapshot::Record;
 use crate::stream::{Id, Stream};
-use crate::value::View;
+use crate::value::{Large, View};
 use crate::zset::ZsetRef;
 use std::hash::Hasher as _;
 use twox_hash::XxHash3_64;
@@ -126,6 +126,8 @@ pub(super) fn of_record(record: &Record<'_>, cutoff: u64, pause: &mut dyn FnMut(
         });
     } else if let Some(stream) = Stream::of(view) {
         elements.add_stream(stream);
+    } else if let View::Large(Large::Module(value)) = view {
+        elements.add_in_order(of_bytes(&value.save()));
     } else {
         elements.add_string(view);
     }

@@ -31,7 +31,7 @@ impl Keyspace {
                 }
                 Step::Flush(db_slot) if slots.contains(db_slot.slot()) => return None,
                 Step::Swap(..) => return None,
-                Step::Key { .. } | Step::Flush(_) => {}
+                Step::Key { .. } | Step::Flush(_) | Step::Indexes(_) => {}
             }
         }
         Some(keys)
@@ -60,6 +60,7 @@ impl Keyspace {
                 }
                 Some(Step::Flush(db_slot)) => self.restore_table(db_slot),
                 Some(Step::Swap(a, b)) => self.swap(a, b, 0),
+                Some(Step::Indexes(definitions)) => self.index_definitions = definitions,
             }
         }
         self.snapshot.undo_log().steps.is_empty()
@@ -67,6 +68,7 @@ impl Keyspace {
 
     /// Puts back the table that was flushed last.
     fn restore_table(&mut self, db_slot: DbSlot) {
+        self.forget_indexes(db_slot.db());
         let flushed = &mut self.snapshot.undo_log().flushed;
         let table = Box::new(flushed.pop().expect("each flush has its table"));
         let last = flushed.len();

@@ -77,6 +77,11 @@ impl<'a> Element<'a> {
         self.with(<[u8]>::to_vec)
     }
 
+    /// Its text, without copying a string.
+    pub fn to_bytes(self) -> std::borrow::Cow<'a, [u8]> {
+        if let Element::Bytes(text) = self { text.into() } else { self.to_vec().into() }
+    }
+
     /// Calls `read` with the element's text.
     #[inline]
     pub fn with<R>(self, read: impl FnOnce(&[u8]) -> R) -> R {

@@ -10,6 +10,7 @@ use super::vendor::Format;
 use super::write::{ValueWriter, put_value, type_of};
 use crate::access::AccessClock;
 use crate::functions::Functions;
+use crate::indexes::{DEFINITION_FIELD, Definitions};
 use crate::snapshot::{Record, Records};
 use std::collections::BTreeSet;
 
@@ -96,6 +97,17 @@ impl Encoder {
         for text in functions.texts() {
             out.tail().push(opcode::FUNCTION);
             put_text(text, self.compressor.as_mut(), out.tail());
+        }
+        self.sum(mark, out, &mut || {});
+    }
+
+    /// Writes the definitions of the indexes, after [`Encoder::begin`].
+    pub fn indexes(&mut self, definitions: &Definitions, out: &mut Encoded) {
+        let mark = out.mark();
+        for (_, command) in definitions.commands() {
+            out.tail().push(opcode::AUX);
+            put_text(DEFINITION_FIELD.as_bytes(), None, out.tail());
+            put_text(&command, None, out.tail());
         }
         self.sum(mark, out, &mut || {});
     }

@@ -98,7 +98,7 @@ pub(super) mod code {
     pub(in crate::rdb) const HASH: u8 = 4;
     /// With binary scores.
     pub(in crate::rdb) const ZSET_2: u8 = 5;
-    /// Only skipped, never loaded.
+    /// Loaded only for the types of [`crate::module`].
     pub(in crate::rdb) const MODULE: u8 = 7;
     pub(in crate::rdb) const HASH_ZIPMAP: u8 = 9;
     pub(in crate::rdb) const LIST_ZIPLIST: u8 = 10;

@@ -3,6 +3,7 @@
 use super::batch::{Batch, KeyRead, Read};
 use super::reader::Item;
 use crate::access::AccessClock;
+use crate::indexes::{DEFINITION_FIELD, Definitions};
 use crate::keyspace::{DbSlot, Keyspace, MARKERS_FIELD, OPEN_SLOTS_FIELD, SCRIPT_FIELD};
 use crate::peer_import;
 use crate::table::Hash;
@@ -54,6 +55,8 @@ pub enum LoadError {
         /// Key.
         key: Vec<u8>,
     },
+    /// The definition of an index has been rejected with this error.
+    Index(String),
 }
 
 impl Loader {
@@ -126,8 +129,8 @@ impl Loader {
         (DbSlot::new(key.db, slot), key.hash.unwrap_or_else(|| keyspace.hash(key.key)))
     }
 
-    /// Loads one item. The header clears the function libraries, so the file's libraries replace
-    /// the existing ones.
+    /// Loads one item. The header clears the function libraries and the indexes, so those of the
+    /// file replace the existing ones.
     ///
     /// # Errors
     /// If the database does not exist or the key already does.
@@ -149,6 +152,7 @@ impl Loader {
             }
             Item::Header { .. } => {
                 keyspace.functions.clear();
+                keyspace.index_definitions = Definitions::default();
                 keyspace.migration.markers.clear();
                 keyspace.migration.loaded_open_slots = None;
                 keyspace.loaded_scripts.clear();
@@ -157,6 +161,10 @@ impl Loader {
             Item::Aux { key, value } if key == SCRIPT_FIELD.as_bytes() => {
                 keyspace.loaded_scripts.push(value.clone());
                 Ok(())
+            }
+            Item::Aux { key, value } if key == DEFINITION_FIELD.as_bytes() => {
+                let loaded = keyspace.index_definitions.load(value);
+                loaded.map_err(|error| LoadError::Index(error.to_string()))
             }
             Item::Aux { key, value } if key == OPEN_SLOTS_FIELD.as_bytes() => {
                 keyspace.migration.loaded_open_slots = Some(String::from_utf8_lossy(value).into());
@@ -218,6 +226,7 @@ impl fmt::Display for LoadError {
             LoadError::Duplicate { db, key } => {
                 write!(f, "duplicate key \"{}\" in database {db}", key.escape_ascii())
             }
+            LoadError::Index(error) => write!(f, "invalid definition of a search index: {error}"),
         }
     }
 }

@@ -8,7 +8,8 @@ use super::encoder::{PIECE, SUMMED};
 use super::error::{Error, ErrorKind};
 use super::format::{VERSION, code, is_foreign, opcode, type_name};
 use super::lzf::Compressor;
-use super::reader::{Fields, Limits, Loaded, Settings, Target, ValueDecoder, module_type};
+use super::module_id::ModuleId;
+use super::reader::{Fields, Limits, Loaded, Settings, Target, ValueDecoder};
 use super::text::{put_length, put_text};
 use super::vendor::{Format, Vendor};
 use super::write::{ValueWriter, put_value, type_of};
@@ -159,12 +160,13 @@ fn value(rest: &mut &[u8], version: u32, settings: &Settings) -> Result<Loaded, 
         return Err(ErrorKind::unknown(code, version));
     }
     let mut fields = Fields::new(settings.limits);
-    let Some(mut value) = ValueDecoder::new(code, version) else {
-        let type_name = match code {
-            code::MODULE => module_type(fields.number(rest)?.ok_or(ErrorKind::Truncated)?),
-            _ => type_name(code).ok_or(ErrorKind::unknown(code, version))?.into(),
-        };
-        return Err(ErrorKind::UnsupportedType { type_name, key: Vec::new() });
+    let unsupported = |type_name| ErrorKind::UnsupportedType { type_name, key: Vec::new() };
+    let mut value = if code == code::MODULE {
+        let id = ModuleId(fields.number(rest)?.ok_or(ErrorKind::Truncated)?);
+        ValueDecoder::for_module(id).ok_or_else(|| unsupported(id.describe()))?
+    } else {
+        let name = type_name(code).ok_or(ErrorKind::unknown(code, version))?;
+        ValueDecoder::new(code, version).ok_or_else(|| unsupported(name.into()))?
     };
     let value = value.next(&mut fields, settings, rest)?.ok_or(ErrorKind::Truncated)?;
     if !rest.is_empty() {

@@ -6,6 +6,7 @@ mod fields;
 mod idempotency;
 mod location;
 mod module_data;
+mod module_value;
 mod oversized;
 mod stream;
 mod string_sink;
@@ -17,6 +18,8 @@ use super::build::CollectionError;
 use super::crc64::Crc64;
 use super::error::{Error, ErrorKind};
 use super::format::{CHECKSUM_SINCE, VALKEY, code, is_foreign, opcode, type_name};
+use super::module_id::ModuleId;
+use super::text::put_length;
 use crate::keyspace::Keyspace;
 use crate::table::Hasher;
 use crate::thresholds::Thresholds;
@@ -24,7 +27,6 @@ use crate::value::{BigString, Kind, Large, NewEntryValue, PACKED_MAX, Packing, V
 pub(super) use fields::Fields;
 pub use location::{ReadLocation, ReadPhase};
 use module_data::ModuleSkipper;
-pub(super) use module_data::module_type;
 use oversized::Oversized;
 pub(super) use string_sink::Target;
 use template_hash::TemplateDecoder;
@@ -179,7 +181,7 @@ pub enum Item {
     PayloadPart(Vec<u8>),
     /// The key of that value. Its `value` has the last bytes of the payload.
     Oversized(KeyItem),
-    /// A skipped module key; see [`Reader::checking`].
+    /// A skipped key of an unsupported module type; see [`Reader::checking`].
     Skipped {
         /// Expiry in Unix milliseconds.
         expires: Option<u64>,
@@ -473,7 +475,7 @@ impl Reader {
             State::UnsupportedKey(code) => self.foreign(code, input),
             State::ModuleType(key) => match self.fields.number(input)? {
                 None => Ok(self.need_input(State::ModuleType(key))),
-                Some(id) => Err(self.unsupported(key, module_type(id))),
+                Some(id) => self.module_value(key, ModuleId(id)),
             },
             State::AuxName | State::AuxValue(_) | State::Function | State::Import => {
                 self.text(state, input)
@@ -592,13 +594,27 @@ impl Reader {
             return Ok(self.need_input(State::UnsupportedKey(code)));
         };
         let key = key.into_bytes();
-        if let Some(passage) = ModuleSkipper::new(code).filter(|_| self.check_mode) {
-            return self.pass(Some(key), passage, input);
-        }
         if code == code::MODULE {
             return Ok(Step::Next(State::ModuleType(key)));
         }
         Err(self.unsupported(key, type_name(code).unwrap_or_default().into()))
+    }
+
+    fn module_value(&mut self, key: Vec<u8>, id: ModuleId) -> Result<Step, ErrorKind> {
+        let Some(mut value) = ValueDecoder::for_module(id) else {
+            if self.check_mode {
+                return Ok(Step::Next(State::Skipping(Some(key), ModuleSkipper::for_value(id))));
+            }
+            return Err(self.unsupported(key, id.describe()));
+        };
+        if self.settings.skips_values {
+            value.discard();
+        }
+        // The payload of an oversized value begins with the ID.
+        let mut consumed = Vec::new();
+        put_length(id.0, &mut consumed);
+        self.keep_bytes(&consumed, &mut value);
+        Ok(Step::Next(State::Value(key, value)))
     }
 
     fn unsupported(&mut self, key: Vec<u8>, type_name: String) -> ErrorKind {

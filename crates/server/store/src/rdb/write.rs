@@ -3,8 +3,9 @@
 mod stream;
 
 use super::encoded::Encoded;
-use super::format::{code, node};
+use super::format::{code, module, node};
 use super::lzf::Compressor;
+use super::module_id::ModuleId;
 use super::text::{put_big, put_int, put_length, put_text};
 use super::vendor::Vendor;
 use crate::hash::ExpiringRef;
@@ -53,6 +54,7 @@ pub(super) fn type_of(value: View<'_>, vendor: Vendor) -> u8 {
             Kind::Set => code::SET,
             Kind::Zset => code::ZSET_2,
             Kind::Hash => code::HASH,
+            Kind::Module => code::MODULE,
             Kind::Stream => code::STREAM_2,
         },
     }
@@ -175,7 +177,7 @@ impl ValueWriter<'_> {
             if let Large::ExpiringHash(map) = large {
                 self.least_expiry(ExpiringRef::Map(map), out.tail());
             }
-            put_length(count(large), out.tail());
+            put_length(first_number(large), out.tail());
             0
         });
         loop {
@@ -197,6 +199,12 @@ impl ValueWriter<'_> {
             }),
             Large::ExpiringHash(map) => self.expiring_fields(ExpiringRef::Map(map), at, out),
             Large::Zset(zset) => self.members(zset, at, out),
+            Large::Module(value) => {
+                put_length(module::STRING, out.tail());
+                self.text(&value.save(), out.tail());
+                put_length(module::END, out.tail());
+                None
+            }
             Large::Stream(stream) => stream.visit_parts(at, |part| {
                 self.part_of_stream(stream, part, out.tail());
                 out.len() < end
@@ -286,13 +294,14 @@ fn least_expiry(hash: ExpiringRef<'_>) -> u64 {
     hash.next_expiry().unwrap_or(0).min(REDIS_MAX_EXPIRY)
 }
 
-/// Returns the element or node count that starts a collection's encoding.
-fn count(large: &Large) -> u64 {
+/// Returns the number that starts an encoding: that of the elements or nodes, or a module's ID.
+fn first_number(large: &Large) -> u64 {
     match large {
         Large::List(list) => list.parts().count() as u64,
         Large::Set(map) | Large::Hash(map) => map.len() as u64,
         Large::ExpiringHash(map) => ExpiringRef::Map(map).len() as u64,
         Large::Zset(zset) => zset.len() as u64,
         Large::Stream(stream) => stream.log.node_count() as u64,
+        Large::Module(value) => ModuleId::of(value.module_type()).0,
     }
 }

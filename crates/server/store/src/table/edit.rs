@@ -3,6 +3,7 @@
 use super::entry::Entry;
 use super::segment::{MAX_PROBE, Segment, home};
 use super::{EntryPosition, EntryRef, HUGE_VALUE_BYTES, Hash, Table};
+use crate::indexes::INDEXED_DB;
 use crate::pack::Buffer;
 use crate::snapshot::Snapshot;
 use crate::undo_log::Before;
@@ -138,6 +139,7 @@ impl<'t, 'k> Edit<'t, 'k> {
         if self.snapshot.observes_writes() {
             self.touch_watched_key();
             self.report_to_listing();
+            self.report_to_indexes();
             self.save_for_undo();
         }
         loop {
@@ -172,12 +174,13 @@ impl<'t, 'k> Edit<'t, 'k> {
         }
     }
 
-    /// Notifies WATCH, a listing, the snapshot and the undo log before the entry changes.
+    /// Notifies WATCH, a listing, the indexes, the snapshot and the undo log before a change.
     #[inline]
     fn capture(&mut self, position: EntryPosition) {
         if self.snapshot.observes_writes() {
             self.touch_watched_key();
             self.report_to_listing();
+            self.report_to_indexes();
             self.capture_bucket(position);
             self.save_for_undo();
         }
@@ -189,6 +192,7 @@ impl<'t, 'k> Edit<'t, 'k> {
         if self.snapshot.observes_writes() {
             self.touch_watched_key();
             self.report_to_listing();
+            self.report_to_indexes();
             self.capture_bucket(position);
             if let Some(log) = self.snapshot.recording_undo_log() {
                 let name = (self.table.database, self.hash, self.key);
@@ -218,6 +222,16 @@ impl<'t, 'k> Edit<'t, 'k> {
         if let Some(listing) = self.snapshot.listing() {
             let entry = self.position.map(|position| EntryRef::new(position.entry()));
             listing.on_change(self.table.database, self.hash, self.key, entry);
+        }
+    }
+
+    #[inline]
+    fn report_to_indexes(&mut self) {
+        if let Some(indexes) = self.snapshot.indexes_mut()
+            && self.table.database == INDEXED_DB
+        {
+            let entry = self.position.map(|position| EntryRef::new(position.entry()));
+            indexes.on_change(self.key, entry);
         }
     }
 
@@ -336,6 +350,7 @@ impl<'t, 'k> Edit<'t, 'k> {
     pub fn change_large_unwatched<T>(&mut self, change: impl FnOnce(&mut Large) -> T) -> Option<T> {
         let position = self.position?;
         if self.snapshot.observes_writes() {
+            self.report_to_indexes();
             self.capture_bucket(position);
             self.save_for_undo();
         }

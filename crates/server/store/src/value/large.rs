@@ -5,6 +5,7 @@ use crate::defrag::{Cursor, DefragCounts};
 use crate::hash::ExpiringMap;
 use crate::list::List;
 use crate::map::Map;
+use crate::module::ModuleValue;
 use crate::stream::Stream;
 use crate::table::Hasher;
 use crate::zset::Zset;
@@ -70,6 +71,8 @@ pub enum Large {
     ExpiringHash(Box<ExpiringMap>),
     /// A stream, however short.
     Stream(Box<Stream>),
+    /// A value of a module type, however small.
+    Module(Box<dyn ModuleValue>),
 }
 
 impl Default for Large {
@@ -87,6 +90,7 @@ impl Large {
             Large::Zset(_) => Kind::Zset,
             Large::Hash(_) | Large::ExpiringHash(_) => Kind::Hash,
             Large::Stream(_) => Kind::Stream,
+            Large::Module(_) => Kind::Module,
         }
     }
 
@@ -98,7 +102,13 @@ impl Large {
             Large::ExpiringHash(hash) => hash.footprint(),
             Large::Zset(zset) => zset.footprint(),
             Large::Stream(stream) => stream.footprint(),
+            Large::Module(value) => value.footprint(),
         }
+    }
+
+    /// Returns the value for changing, if it has this module type.
+    pub(crate) fn module_mut<T: ModuleValue>(&mut self) -> Option<&mut T> {
+        if let Large::Module(value) = self { value.downcast_mut() } else { None }
     }
 
     /// What the table records about the collection, if it has an extension.
@@ -122,6 +132,7 @@ impl Large {
             Large::ExpiringHash(hash) => size_of_val(&*hash) + hash.fields.free(pause),
             Large::Zset(zset) => zset.free(pause),
             Large::Stream(stream) => stream.free(pause),
+            Large::Module(value) => value.free(pause),
         }
     }
 
@@ -137,6 +148,7 @@ impl Large {
             Large::ExpiringHash(hash) => from.after(hash.fields.defrag(from.at, counts), 1),
             Large::Zset(zset) => zset.defrag(from, counts),
             Large::Stream(stream) => from.after(stream.log.defrag(from.at, counts), 1),
+            Large::Module(_) => None,
         }
     }
 
@@ -146,7 +158,7 @@ impl Large {
             Large::Set(map) | Large::Hash(map) => map.prefetch(hasher.hash(member)),
             Large::ExpiringHash(hash) => hash.fields.prefetch(hasher.hash(member)),
             Large::Zset(zset) => zset.prefetch(member),
-            Large::List(_) | Large::Stream(_) => {}
+            Large::List(_) | Large::Stream(_) | Large::Module(_) => {}
         }
     }
 
@@ -158,6 +170,7 @@ impl Large {
             Large::ExpiringHash(hash) => hash.fields.take_copied(),
             Large::Zset(zset) => zset.take_copied(),
             Large::Stream(stream) => stream.take_copied(),
+            Large::Module(value) => value.take_copied(),
         }
     }
 }

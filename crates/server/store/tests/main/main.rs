@@ -11,6 +11,8 @@ mod field_expiry;
 mod geo;
 mod hash;
 mod hyperloglog;
+mod indexes;
+mod json;
 mod key_listing;
 mod keyspace;
 mod list;

@@ -95,6 +95,7 @@ fn encode(
     };
     let mut portions = 0;
     encoder.begin(&[("redis-ver", "7.0.0"), ("redis-bits", "64")], &keyspace.functions, &mut out);
+    encoder.indexes(keyspace.index_definitions(), &mut out);
     keyspace.start_snapshot();
     loop {
         while let Some(portion) = keyspace.snapshot().next_batch() {

@@ -26,6 +26,8 @@ pub(super) struct Contents {
     pub(super) keys: u64,
     pub(super) highest_database: u32,
     pub(super) has_functions: bool,
+    pub(super) has_documents: bool,
+    pub(super) has_indexes: bool,
     pub(super) has_flushes: bool,
     /// The commands of the log.
     pub(super) writes: u64,
@@ -113,6 +115,8 @@ impl Contents {
         self.keys += part.keys;
         self.highest_database = self.highest_database.max(part.highest_database);
         self.has_functions |= part.has_functions;
+        self.has_documents |= part.has_documents;
+        self.has_indexes |= part.has_indexes;
         for (needs, more) in self.needs.iter_mut().zip(part.needs) {
             needs.memory += more.memory;
             needs.largest = std::mem::take(&mut needs.largest).max(more.largest);
@@ -132,7 +136,7 @@ impl Contents {
             }
             match step {
                 Step::Write { key, raw } => self.add_command(owners, key, raw)?,
-                Step::Swap => self.add_command(owners, b"", entry.raw)?,
+                Step::Swap | Step::Index => self.add_command(owners, b"", entry.raw)?,
                 Step::Function(_) => self.has_functions = true,
                 Step::Flush { .. } => self.has_flushes = true,
             }
@@ -176,6 +180,8 @@ impl Contents {
                 Record::Key(read, value) if restore.replay.is_wanted(read.key) => {
                     self.keys += 1;
                     self.highest_database = self.highest_database.max(read.db);
+                    self.has_documents |=
+                        matches!(value, Value::Decoded(view) if view.kind() == Kind::Module);
                     let index = owners.index(read.key);
                     let ((product, overhead), needs) =
                         (owners.models[index], &mut self.needs[index]);
@@ -186,6 +192,7 @@ impl Contents {
                 }
                 Record::Key(..) => {}
                 Record::Function(_) => self.has_functions |= restore.options.pattern.is_none(),
+                Record::Index(_) => self.has_indexes |= restore.options.pattern.is_none(),
             }
             Ok(())
         })?;

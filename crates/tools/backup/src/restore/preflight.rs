@@ -76,7 +76,10 @@ pub(super) fn accepts_anything(restore: &Restore, target: &Primaries) -> Result<
     for primary in &target.all {
         let info = &primary.reading.info;
         let is_same_release = info.product() == ("Holdfast", env!("CARGO_PKG_VERSION"));
-        if !restore.replays || !is_same_release || memory::limit(info).is_some() {
+        // A cluster takes no search index, and the snapshots of a cluster have none.
+        let may_reject_index = restore.replay.is_cluster && restore.manifest.shards.len() == 1;
+        if !restore.replays || !is_same_release || may_reject_index || memory::limit(info).is_some()
+        {
             return Ok(false);
         }
         let mut server = Peer::open(&primary.endpoint, restore.connector).map_err(Error::Server)?;
@@ -208,6 +211,15 @@ impl Check<'_> {
         }
         if contents.has_functions {
             probe(&mut self.server, &FUNCTION_PROBE)?;
+        }
+        if contents.has_documents {
+            // Without a key, it is an error that needs no permission.
+            probe(&mut self.server, &[b"JSON.TYPE"])?;
+        }
+        if contents.has_indexes && self.restore.replay.is_cluster {
+            return Err(refusal(&self.server, crate::replay::INDEX_IN_CLUSTER));
+        } else if contents.has_indexes {
+            probe(&mut self.server, &[b"FT._CREATEIFNX"])?;
         }
         if self.deletes_keys() || contents.has_flushes {
             probe(&mut self.server, &[b"SCAN", b"INVALID"])?;

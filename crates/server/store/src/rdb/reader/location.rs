@@ -44,7 +44,9 @@ impl Reader {
     /// Returns what the reader is reading, or was reading when it failed.
     pub fn location(&self) -> ReadLocation<'_> {
         let key = match &self.state {
-            State::Value(key, _) | State::Skipping(Some(key), _) => Some(key.as_slice()),
+            State::Value(key, _) | State::ModuleType(key) | State::Skipping(Some(key), _) => {
+                Some(key.as_slice())
+            }
             _ => self.failed_key.as_deref(),
         };
         let doing = self.phase(key.is_some());

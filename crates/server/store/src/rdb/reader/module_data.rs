@@ -1,7 +1,8 @@
 //! Skips module data, so that an RDB check can continue past it.
 
 use super::super::error::ErrorKind;
-use super::super::format::{code, module};
+use super::super::format::module;
+use super::super::module_id::ModuleId;
 use super::fields::Fields;
 use super::{Item, Target};
 
@@ -29,9 +30,9 @@ pub(super) struct ModuleSkipper {
 }
 
 impl ModuleSkipper {
-    /// Creates a skipper if this RDB type is a module value.
-    pub(super) fn new(number: u8) -> Option<Self> {
-        (number == code::MODULE).then_some(ModuleSkipper { first: None, parts: &[Number, Next] })
+    /// Creates a skipper for a module value whose ID has been read.
+    pub(super) fn for_value(id: ModuleId) -> Self {
+        ModuleSkipper { first: Some(id.0), parts: &[Next] }
     }
 
     /// Creates a skipper for auxiliary module data, which starts with a "when" field.
@@ -65,7 +66,7 @@ impl ModuleSkipper {
 
     /// Returns the item for the skipped auxiliary data.
     pub(super) fn module(&self) -> Item {
-        Item::ModuleAux { module: module_name(self.first.unwrap_or_default()) }
+        Item::ModuleAux { module: ModuleId(self.first.unwrap_or_default()).name() }
     }
 }
 
@@ -79,20 +80,4 @@ fn written(number: u64) -> Result<&'static [Part], ErrorKind> {
         module::STRING => &[Text, Next],
         _ => return Err(ErrorKind::BadLength),
     })
-}
-
-/// The name of the module type with this ID, for errors.
-pub(in crate::rdb) fn module_type(id: u64) -> String {
-    match module_name(id).as_str() {
-        "vectorset" => String::from("vector set"),
-        name => format!("module value ({name})"),
-    }
-}
-
-/// Nine characters of six bits each; the ten lowest bits are a version.
-fn module_name(number: u64) -> String {
-    const CHARACTERS: &[u8; 64] =
-        b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    let character = |at: u32| CHARACTERS[(number >> (10 + 6 * at)) as usize & 63];
-    (0..9).rev().map(|at| char::from(character(at))).collect()
 }

@@ -3,8 +3,10 @@
 use super::super::build::{Builder, CollectionError};
 use super::super::error::ErrorKind;
 use super::super::format::{code, node};
+use super::super::module_id::ModuleId;
 use super::expiring_hash::ExpiringHashDecoder;
 use super::fields::{Fields, append};
+use super::module_value::ModuleDecoder;
 use super::stream::StreamDecoder;
 use super::template_hash::TemplateDecoder;
 use super::{Loaded, Settings, Target};
@@ -49,6 +51,8 @@ enum Step {
     ExpiringHash(Box<ExpiringHashDecoder>),
     /// Likewise, a hash with a template.
     Template(Box<TemplateDecoder>),
+    /// Likewise, a module value.
+    Module(Box<ModuleDecoder>),
 }
 
 /// The step after the present one; `None` while that needs more input.
@@ -90,6 +94,12 @@ impl ValueDecoder {
             _ => Step::ExpiringHash(Box::new(ExpiringHashDecoder::new(number, version)?)),
         };
         Some(ValueDecoder { code: number, left: 0, builder: None, step, is_discarded: false })
+    }
+
+    /// Creates a decoder for what follows the ID of a module value, if that ID is supported.
+    pub(in crate::rdb) fn for_module(id: ModuleId) -> Option<Self> {
+        let step = Step::Module(Box::new(ModuleDecoder::new(id.loader()?)));
+        Some(ValueDecoder { code: code::MODULE, left: 0, builder: None, step, is_discarded: false })
     }
 
     /// Bytes of memory held for it.
@@ -136,7 +146,9 @@ impl ValueDecoder {
             return fields.text(self.target(Target::Value), input);
         }
         loop {
+            let target = self.target(Target::Bytes);
             let step = match &mut self.step {
+                Step::Module(value) => return value.next(fields, target, input),
                 Step::Stream(stream) => {
                     let whole = stream.next(fields, settings, input)?;
                     return Ok(whole.map(|whole| Loaded::Large(Large::Stream(Box::new(whole)))));

@@ -1,0 +1,177 @@
+//! The definitions of the indexes and their aliases, and the commands that change them.
+
+use super::IndexError;
+use search::Definition;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use wire::command::{self, CommandId as Id};
+use wire::value::{self, Value};
+
+/// The AUX field of an RDB file that holds one of [`Definitions::commands`].
+pub const DEFINITION_FIELD: &str = "search-index";
+
+/// Each write compares its key with the prefixes of every index.
+const MAX_INDEXES: usize = 4096;
+
+/// Cloning takes constant time.
+#[derive(Clone, Default)]
+pub struct Definitions(Arc<Catalog>);
+
+#[derive(Clone, Default)]
+struct Catalog {
+    indexes: BTreeMap<Vec<u8>, Arc<Definition>>,
+    /// The name of an index for each alias.
+    aliases: BTreeMap<Vec<u8>, Vec<u8>>,
+}
+
+/// The index or alias that an FT command is about.
+pub fn index_name<'a>(id: Id, args: &[&'a [u8]]) -> Option<&'a [u8]> {
+    let position = match id {
+        Id::FtAliasadd | Id::FtAliasaddifnx | Id::FtAliasupdate => 2,
+        Id::FtCursorRead | Id::FtCursorDel => 2,
+        _ => 1,
+    };
+    args.get(position).copied()
+}
+
+/// Reading.
+impl Definitions {
+    /// Whether there is no index.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.0.indexes.is_empty()
+    }
+
+    /// Whether neither has changed since one was cloned from the other.
+    pub(crate) fn is_same(&self, other: &Definitions) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = &Arc<Definition>> {
+        self.0.indexes.values()
+    }
+
+    /// Looks up an index by its name or an alias.
+    pub(crate) fn resolve(&self, name: &[u8]) -> Option<&Arc<Definition>> {
+        self.0.indexes.get(name).or_else(|| self.0.indexes.get(self.0.aliases.get(name)?))
+    }
+
+    /// The prefixes of the keys that an index or alias covers.
+    pub fn prefixes(&self, name: &[u8]) -> Option<&[Vec<u8>]> {
+        Some(self.resolve(name)?.prefixes())
+    }
+
+    /// The encoded commands that create all indexes and aliases, each with its name.
+    pub fn commands(&self) -> impl Iterator<Item = (&[u8], Vec<u8>)> {
+        let indexes = self.0.indexes.iter().map(|(name, definition)| {
+            let words = [vec![b"FT._CREATEIFNX".to_vec()], definition.to_args()].concat();
+            (&name[..], encode(&words))
+        });
+        let aliases = self.0.aliases.iter().map(|(alias, index)| {
+            (&alias[..], encode(&[b"FT.ALIASUPDATE".to_vec(), alias.clone(), index.clone()]))
+        });
+        indexes.chain(aliases)
+    }
+}
+
+fn encode(words: &[Vec<u8>]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    wire::request::encode::<[u8]>(&Vec::from_iter(words.iter().map(Vec::as_slice)), &mut bytes);
+    bytes
+}
+
+/// Changing.
+impl Definitions {
+    /// Applies one of [`Definitions::commands`].
+    pub(crate) fn load(&mut self, encoded: &[u8]) -> Result<(), IndexError> {
+        let Ok(Some((Value::Array(words), _))) = value::decode(encoded) else {
+            return Err(IndexError::Syntax);
+        };
+        let args = Vec::from_iter(words.iter().filter_map(Value::as_bytes));
+        let spec = args.first().and_then(|name| command::lookup(name));
+        let spec = spec.filter(|spec| spec.accepts(args.len())).ok_or(IndexError::Syntax)?;
+        self.apply(spec.id, &args).map(drop)
+    }
+
+    /// Applies a command whose arity has been checked. If that has changed anything, it returns the
+    /// name under which the same arguments have the same effect, and can be repeated.
+    pub(crate) fn apply(
+        &mut self,
+        id: Id,
+        args: &[&[u8]],
+    ) -> Result<Option<&'static str>, IndexError> {
+        let (result, repeatable) = match id {
+            Id::FtCreate | Id::FtCreateifnx => (self.create(&args[1..]), "FT._CREATEIFNX"),
+            Id::FtAlter | Id::FtAlterifnx => (self.alter(args[1], &args[2..]), "FT._ALTERIFNX"),
+            Id::FtDropindex | Id::FtDropindexifx => (self.remove(args[1]), "FT._DROPINDEXIFX"),
+            Id::FtAliasadd | Id::FtAliasaddifnx => {
+                (self.add_alias(args[1], args[2]), "FT._ALIASADDIFNX")
+            }
+            Id::FtAliasupdate => (self.set_alias(args[1], args[2]), "FT.ALIASUPDATE"),
+            Id::FtAliasdel | Id::FtAliasdelifx => (self.remove_alias(args[1]), "FT._ALIASDELIFX"),
+            _ => return Err(IndexError::Syntax),
+        };
+        match (id, result) {
+            (_, Ok(())) => Ok(Some(repeatable)),
+            (Id::FtCreateifnx, Err(IndexError::Exists))
+            | (Id::FtAlterifnx, Err(IndexError::Search(search::Error::DuplicateField(_))))
+            | (Id::FtDropindexifx, Err(IndexError::UnknownToDrop))
+            | (Id::FtAliasaddifnx, Err(IndexError::AliasExists))
+            | (Id::FtAliasdelifx, Err(IndexError::UnknownAlias)) => Ok(None),
+            (_, Err(error)) => Err(error),
+        }
+    }
+
+    fn create(&mut self, args: &[&[u8]]) -> Result<(), IndexError> {
+        let definition = Definition::parse(args)?;
+        if self.resolve(definition.name()).is_some() {
+            return Err(IndexError::Exists);
+        } else if self.0.indexes.len() >= MAX_INDEXES {
+            return Err(IndexError::TooMany(MAX_INDEXES));
+        }
+        self.put(definition);
+        Ok(())
+    }
+
+    fn alter(&mut self, name: &[u8], args: &[&[u8]]) -> Result<(), IndexError> {
+        let altered = self.resolve(name).ok_or(IndexError::Unknown)?.altered(args)?;
+        self.put(altered);
+        Ok(())
+    }
+
+    fn put(&mut self, definition: Definition) {
+        Arc::make_mut(&mut self.0).indexes.insert(definition.name().into(), Arc::new(definition));
+    }
+
+    fn remove(&mut self, name: &[u8]) -> Result<(), IndexError> {
+        let name = self.resolve(name).ok_or(IndexError::UnknownToDrop)?.name().to_vec();
+        let catalog = Arc::make_mut(&mut self.0);
+        catalog.indexes.remove(&name);
+        catalog.aliases.retain(|_, index| *index != name);
+        Ok(())
+    }
+
+    fn add_alias(&mut self, alias: &[u8], index: &[u8]) -> Result<(), IndexError> {
+        if self.0.aliases.contains_key(alias) {
+            return Err(IndexError::AliasExists);
+        }
+        self.set_alias(alias, index)
+    }
+
+    fn set_alias(&mut self, alias: &[u8], index: &[u8]) -> Result<(), IndexError> {
+        if !self.0.indexes.contains_key(index) {
+            return Err(IndexError::UnknownForAlias);
+        } else if self.0.indexes.contains_key(alias) {
+            return Err(IndexError::Exists);
+        } else if self.0.aliases.len() >= MAX_INDEXES && !self.0.aliases.contains_key(alias) {
+            return Err(IndexError::TooMany(MAX_INDEXES));
+        }
+        Arc::make_mut(&mut self.0).aliases.insert(alias.into(), index.into());
+        Ok(())
+    }
+
+    fn remove_alias(&mut self, alias: &[u8]) -> Result<(), IndexError> {
+        let removed = Arc::make_mut(&mut self.0).aliases.remove(alias);
+        removed.map(drop).ok_or(IndexError::UnknownAlias)
+    }
+}
