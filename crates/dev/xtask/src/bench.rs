@@ -14,6 +14,7 @@ mod lossless;
 mod measure;
 mod messages;
 mod migration;
+mod modules;
 mod options;
 mod overload;
 mod peers;
@@ -66,6 +67,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Instead { release: Some(release), .. } => release::run(options, release),
         Instead { replica_set: true, .. } => replica_set::run(options),
         Instead { replica_work: true, .. } => replica_work::run(options),
+        Instead { modules: true, .. } => modules::run(options),
         Instead { overload: true, .. } => overload::run(options),
         Instead { sweep: true, .. } => sweep::run(options),
         Instead { deployed: true, .. } => deployed::run(options),

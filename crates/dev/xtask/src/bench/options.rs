@@ -20,6 +20,12 @@ pub(crate) struct Options {
     /// An additional baseline server, as a command line in which {port} is replaced by the port
     #[arg(long, value_name = "COMMAND")]
     pub(crate) floor: Option<String>,
+    /// The library of valkey-json. Without it, `--modules` leaves JSON out
+    #[arg(long, value_name = "PATH", requires = "modules")]
+    pub(crate) json_module: Option<PathBuf>,
+    /// The library of Debian's redis-redisearch. Without it, `--modules` leaves text search out
+    #[arg(long, value_name = "PATH", requires = "modules")]
+    pub(crate) search_module: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) shape: Shape,
     /// Measure only the cases whose name contains this, for example `get` or `set-16`
@@ -74,6 +80,9 @@ pub(crate) struct Instead {
     /// Measure the CPU time of reads on replicas, and of the comparison of copies
     #[arg(long, conflicts_with_all = ["acl", "tls"])]
     pub(crate) replica_work: bool,
+    /// Compare JSON, search and vectors with valkey-json, RediSearch 1.2 and Redis 8.8's VSIM
+    #[arg(long, conflicts_with_all = ["acl", "tls", "connections"])]
+    pub(crate) modules: bool,
     /// Measure how long other clients wait while one client overloads a deployment, or Valkey
     #[arg(long, conflicts_with_all = ["acl", "tls", "connections"])]
     pub(crate) overload: bool,
