@@ -1,5 +1,5 @@
-//! Files in RDB versions 12, 14 and 80 as commit fd2ae208 wrote them. Every later release must
-//! load them.
+//! Files in RDB versions 12, 14 and 80 as commit fd2ae208 wrote them, and one with JSON and search
+//! indexes from 0b414d85. Every later release must load them.
 
 use crate::support::harness::Store;
 use crate::support::rdb::load;
@@ -44,6 +44,21 @@ fn a_stream_keeps_its_idempotent_ids_and_released_entries() {
             ("XRANGE s - +", "[[1-1 [f v]] [1-2 [f v]] [1798299821448-0 [f w]]]"),
             ("XPENDING s g 1-2 + 10", "[[1-2  :-1 :1]]"),
             ("XACK s g 1-1 1-2", ":2"),
+        ],
+    );
+}
+
+#[test]
+fn documents_keep_their_values_and_indexes_their_definitions() {
+    let note = r#"{"tags":["a","b"],"v":[97,98],"pi":3.14159,"text":"é\n","none":null,"on":true}"#;
+    assert_replies(
+        include_bytes!("../../fixtures/0b414d85/search.rdb"),
+        &[
+            ("JSON.GET note:1", note),
+            ("FT._LIST", "[books notes]"),
+            ("FT.SEARCH library @genre:{klassiker} NOCONTENT", "[:1 book:1]"),
+            ("FT.SEARCH books zauberberge NOCONTENT", "[:1 book:1]"),
+            ("FT.SEARCH notes ismissing(@tag) NOCONTENT DIALECT 2", "[:1 note:2]"),
         ],
     );
 }
