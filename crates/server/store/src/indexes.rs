@@ -8,7 +8,8 @@ mod definitions;
 mod live;
 mod query;
 
-pub use definitions::{DEFINITION_FIELD, Definitions, index_name};
+pub(crate) use definitions::index_name;
+pub use definitions::{DEFINITION_FIELD, Definitions};
 pub use live::IndexingTurn;
 pub(crate) use live::{LiveIndex, LiveIndexes};
 pub(crate) use query::{

@@ -8,7 +8,7 @@ use machine::{Now, Out};
 use session::{Awaited, Session, gate};
 use store::command::Cost;
 use store::command::search::{self, Attempt};
-use store::indexes::{IndexWait, IndexingTurn, index_name};
+use store::indexes::{IndexWait, IndexingTurn};
 use store::keyspace::DbSlot;
 use wire::command::{self, Command, CommandId, Group};
 use wire::reply::Reply;
@@ -146,9 +146,8 @@ impl Node {
         if spec.group != Group::Search {
             return user.may_read_any_key(spec, args, databases);
         }
-        let definitions = self.data.keyspace.index_definitions();
-        let prefixes = index_name(spec.id, args).and_then(|name| definitions.prefixes(name));
+        let prefixes = self.data.keyspace.index_definitions().prefixes_reached(spec.id, args);
         let writes = search::deletes_documents(spec.id, args);
-        prefixes.is_none_or(|all| user.may_use_prefixes((spec, args), databases, all, writes))
+        user.may_use_prefixes((spec, args), databases, &prefixes, writes)
     }
 }

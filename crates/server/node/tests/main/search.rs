@@ -80,10 +80,12 @@ fn a_user_reaches_only_the_indexes_of_keys_that_it_may_use() {
     let read = format!("FT.CURSOR READ all {}", id.rsplit_once(':').unwrap().1);
     d.ask_all(0, &["ACL SETUSER reader on >pw %R~book* ~secret? +@all", "AUTH reader pw"]);
     assert_eq!(d.ask(0, COUNT), ":1");
+    assert_eq!(d.ask(0, "FT.CREATE own PREFIX 1 book:a SCHEMA t TEXT"), "OK");
     assert!(d.ask(0, &read.replace("all", "books")).starts_with("-Cursor not found"));
     let script = "EVAL return(redis.pcall('ft.search','all','*')) 0";
     let denied = "FT.SEARCH all *;FT.SEARCH alias *;FT.AGGREGATE all *;FT.INFO all;\
-                  FT.TAGVALS all year;FT.DROPINDEX all;FT.DROPINDEX books DD";
+                  FT.TAGVALS all year;FT.DROPINDEX all;FT.DROPINDEX books DD;\
+                  FT.ALIASUPDATE alias books;FT.CREATE more PREFIX 2 book: s SCHEMA t TEXT";
     for command in denied.split(';').chain([&read, script]) {
         assert!(d.ask(0, command).starts_with("-NOPERM"), "{command}");
         assert!(d.ask_all(0, &["MULTI", command, "EXEC"]).starts_with("-NOPERM"), "{command}");

@@ -25,7 +25,7 @@ struct Catalog {
 }
 
 /// The index or alias that an FT command is about.
-pub fn index_name<'a>(id: Id, args: &[&'a [u8]]) -> Option<&'a [u8]> {
+pub(crate) fn index_name<'a>(id: Id, args: &[&'a [u8]]) -> Option<&'a [u8]> {
     let position = match id {
         Id::FtAliasadd | Id::FtAliasaddifnx | Id::FtAliasupdate => 2,
         Id::FtCursorRead | Id::FtCursorDel => 2,
@@ -56,9 +56,16 @@ impl Definitions {
         self.0.indexes.get(name).or_else(|| self.0.indexes.get(self.0.aliases.get(name)?))
     }
 
-    /// The prefixes of the keys that an index or alias covers.
-    pub fn prefixes(&self, name: &[u8]) -> Option<&[Vec<u8>]> {
-        Some(self.resolve(name)?.prefixes())
+    /// The key prefixes of the indexes that an FT command reads, creates or changes.
+    pub fn prefixes_reached(&self, id: Id, args: &[&[u8]]) -> Vec<Vec<u8>> {
+        if matches!(id, Id::FtCreate | Id::FtCreateifnx) {
+            return Definition::parse(&args[1..]).map_or_default(|new| new.prefixes().into());
+        }
+        // FT.ALIASUPDATE takes the alias from the index that has it.
+        let alias = (id == Id::FtAliasupdate).then(|| args[1]);
+        let names = index_name(id, args).into_iter().chain(alias);
+        let definitions = names.filter_map(|name| self.resolve(name));
+        definitions.flat_map(|definition| definition.prefixes()).cloned().collect()
     }
 
     /// The encoded commands that create all indexes and aliases, each with its name.
