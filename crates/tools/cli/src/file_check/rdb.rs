@@ -10,6 +10,7 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
+use store::indexes::DEFINITION_FIELD;
 use store::rdb::{Checksum, Error, ErrorKind, Item, Reader, Settings};
 
 const USAGE: &str = "Usage: redis-check-rdb <rdb-file-name>";
@@ -90,6 +91,11 @@ fn take(reader: &mut Reader, bytes: &mut &[u8], reporter: &mut Reporter) -> Resu
             // It has the last writes, and may be large.
             Item::Aux { key, value } if key == b"repl-history" => {
                 let line = format!("AUX FIELD repl-history = ({} bytes)", value.len());
+                reporter.line(offset, line.as_bytes());
+            }
+            // It has line breaks.
+            Item::Aux { key, value } if key == DEFINITION_FIELD.as_bytes() => {
+                let line = format!("AUX FIELD {DEFINITION_FIELD} = '{}'", value.escape_ascii());
                 reporter.line(offset, line.as_bytes());
             }
             Item::Aux { key, value } => {
