@@ -48,3 +48,13 @@ fn the_replication_stream_of_a_newer_primary_is_applied() {
     }
     assert!(!replica.dir.log().contains("CRITICAL"), "{}", replica.dir.log());
 }
+
+#[test]
+fn a_json_document_that_valkey_has_emptied_still_exists() {
+    let stream = requests(["JSON.SET doc $ [1]", "JSON.DEL doc $[0]", "JSON.ARRAPPEND doc $ 2"]);
+    let port = mock::primary(SNAPSHOT, &stream);
+    let replica = Server::start();
+    let mut client = replica.client();
+    client.ok(&format!("REPLICAOF 127.0.0.1 {port}"));
+    client.repeat_until("JSON.GET doc", "[2]");
+}

@@ -49,6 +49,8 @@ pub enum Write {
     Merge,
     /// JSON.DEL and JSON.FORGET.
     Del,
+    /// The same as Valkey runs them: a document that they leave empty is kept.
+    DelKeepingEmpty,
     /// JSON.CLEAR.
     Clear,
     /// JSON.TOGGLE.
@@ -129,7 +131,8 @@ pub fn write(
     match (command, document) {
         (Write::Set, document) => replace::set(document, args, reply),
         (Write::Merge, document) => replace::merge(document, args, reply),
-        (Write::Del, document) => replace::delete(document, args, reply),
+        (Write::Del, document) => replace::delete(document, args, false, reply),
+        (Write::DelKeepingEmpty, document) => replace::delete(document, args, true, reply),
         (_, None) => Err(Error::NoKey),
         (Write::Clear, Some(document)) => replace::clear(document, args, reply),
         (Write::Toggle, Some(document)) => scalars::toggle(document, args, reply),

@@ -543,6 +543,7 @@ impl Node {
         let hides = self.pause.stops_stream() || replica || self.is_importing();
         self.data.expired = if hides { Expired::Hide } else { Expired::Delete };
         self.data.counters.is_exact_copy = self.member.mode().is_lossless();
+        self.data.counters.primary_is_like_valkey = self.primary_link.is_like_valkey();
         self.data.counters.defers_expiry = self.is_importing();
         self.update_key_event_filter();
     }

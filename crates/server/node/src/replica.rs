@@ -71,6 +71,11 @@ impl PrimaryLink {
         self.link.as_ref().is_some_and(Link::is_streaming)
     }
 
+    /// Whether the primary is Valkey or Holdfast, rather than Redis.
+    pub(crate) fn is_like_valkey(&self) -> bool {
+        self.link.as_ref().is_some_and(Link::is_like_valkey)
+    }
+
     /// Returns the primary's address.
     pub(crate) fn target(&self) -> Option<&Target> {
         self.link.as_ref().map(Link::target)

@@ -155,6 +155,8 @@ pub struct Link {
     /// The primary has answered `-LOADING` since it last refused a connection.
     loading: bool,
     shard: ShardReport,
+    /// The primary has accepted `REPLCONF version`, which Redis does not know.
+    is_like_valkey: bool,
     /// The last reply to `REPLCONF group`.
     group: Option<Vec<u8>>,
 }
@@ -186,6 +188,8 @@ enum PendingReply {
     Auth,
     Replconf,
     Copy,
+    /// `REPLCONF version`, the last request.
+    Version,
     /// `REPLCONF primary-id`.
     PrimaryId,
     /// `REPLCONF group`.
@@ -238,6 +242,7 @@ impl Link {
             delays: RetryDelays { declined: RETRY, failed: RETRY },
             loading: false,
             shard: ShardReport::default(),
+            is_like_valkey: false,
             group: None,
         }
     }
@@ -250,6 +255,11 @@ impl Link {
     /// Returns the primary's address.
     pub fn target(&self) -> &Target {
         &self.target
+    }
+
+    /// Whether the primary is Valkey or Holdfast, as far as its handshake has shown.
+    pub fn is_like_valkey(&self) -> bool {
+        self.is_like_valkey
     }
 
     /// What the primary has reported about its lossless shard.
@@ -637,12 +647,13 @@ impl Link {
             PendingReply::MyId if line.starts_with(b"$") => awaited.push(PendingReply::MyId),
             PendingReply::MyId if !is_error && !is_primary_id => return Err(OTHER_NODE),
             PendingReply::MyId if line.ends_with(b"support disabled") => return Err(OTHER_NODE),
-            PendingReply::Replconf if line.starts_with(b"-NOPERM") && awaited.is_empty() => {
+            PendingReply::Version if line.starts_with(b"-NOPERM") => {
                 let why = String::from_utf8_lossy(&line[1..]);
                 let text =
                     format_args!("Master denied REPLCONF: {why}. Grant 'masteruser' +replconf");
                 out.log(Level::Warning, text);
             }
+            PendingReply::Version => self.is_like_valkey = !is_error,
             // An old primary may not know a REPLCONF; it still can replicate.
             _ => {}
         }

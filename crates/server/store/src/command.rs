@@ -126,6 +126,8 @@ pub enum Expired {
 pub struct Counters {
     /// The data is a copy in a lossless shard, which only the primary may change.
     pub is_exact_copy: bool,
+    /// This is a replica of Valkey or Holdfast, which replicate the deletion of a document as DEL.
+    pub primary_is_like_valkey: bool,
     /// `keyspace_hits`.
     pub hits: u64,
     /// `keyspace_misses`.

@@ -154,6 +154,7 @@ fn round_arrays(node: Node<'_>, precision: Precision) -> Result<Value, Error> {
 pub(super) fn delete(
     key: &mut Option<Document>,
     args: &[&[u8]],
+    keeps_empty: bool,
     reply: &mut Reply<'_>,
 ) -> Result<bool, Error> {
     let path = Path::parse(optional_path(args, "json.del")?)?;
@@ -169,7 +170,7 @@ pub(super) fn delete(
         document.update(parent, |parent, copied| parent.remove_child(position as usize, copied));
     }
     let changed = !plan.targets.is_empty();
-    if changed && document.root().child_count() == 0 {
+    if changed && !keeps_empty && document.root().child_count() == 0 {
         *key = None;
     }
     reply.integer(plan.targets.len() as i64);

@@ -72,9 +72,9 @@ pub(super) fn send_handshake(
     words.extend(options.recovering.then_some(["capa", "returned"]).into_iter().flatten());
     encode(&words, &mut request);
     awaited.push(PendingReply::Replconf);
-    // Redis replies with an error, which is ignored.
+    // Redis replies with an error, which does not end the handshake.
     encode(&["REPLCONF", "version", wire::VALKEY_VERSION], &mut request);
-    awaited.push(PendingReply::Replconf);
+    awaited.push(PendingReply::Version);
     out.queue(conn, &request);
     awaited
 }

@@ -24,8 +24,8 @@ pub(super) const HANDLERS: &[(Id, Handler)] = &[
     (Id::JsonMset, |cx, request| run(cx, |cx| mset(cx, request))),
     (Id::JsonSet, |cx, request| write(Write::Set, cx, request)),
     (Id::JsonMerge, |cx, request| write(Write::Merge, cx, request)),
-    (Id::JsonDel, |cx, request| write(Write::Del, cx, request)),
-    (Id::JsonForget, |cx, request| write(Write::Del, cx, request)),
+    (Id::JsonDel, delete),
+    (Id::JsonForget, delete),
     (Id::JsonClear, |cx, request| write(Write::Clear, cx, request)),
     (Id::JsonToggle, |cx, request| write(Write::Toggle, cx, request)),
     (Id::JsonNumincrby, |cx, request| write(Write::NumIncrBy, cx, request)),
@@ -42,7 +42,7 @@ const HELP: [&str; 2] =
     ["MEMORY <key> [path] - reports memory usage", "HELP                - this message"];
 
 /// A command visits this many bytes of a document in the time that others take for an element.
-const BYTES_PER_ELEMENT: usize = 32;
+const BYTES_PER_ELEMENT: usize = 64;
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -90,6 +90,11 @@ fn keys_and_path<'r>(request: &Request<'r>) -> (&'r [&'r [u8]], &'r [u8]) {
     (&request.args[1..last], request.arg(last))
 }
 
+fn delete(cx: &mut Context<'_>, request: &Request<'_>) {
+    let keeps_empty = cx.data.is_replicated() && cx.data.counters.primary_is_like_valkey;
+    write(if keeps_empty { Write::DelKeepingEmpty } else { Write::Del }, cx, request);
+}
+
 fn write(command: Write, cx: &mut Context<'_>, request: &Request<'_>) {
     run(cx, |cx| {
         let (key, event) = (request.arg(1), event_of(&command));
@@ -97,11 +102,16 @@ fn write(command: Write, cx: &mut Context<'_>, request: &Request<'_>) {
         let is_changed = change(&mut edit, |document| {
             json::write(command, document, &request.args[2..], &mut cx.reply)
         })?;
-        let is_new = edit.has_added();
-        if is_changed {
+        let (is_new, exists) = (edit.has_added(), edit.entry().is_some());
+        if !is_changed {
+            return Ok(());
+        } else if exists {
             cx.data.effects.verbatim(1);
-            cx.data.notify_write(event, key, is_new);
+        } else {
+            // Redis and Valkey disagree on when a JSON.DEL deletes its key.
+            cx.data.effects.command(1, &[b"DEL", key]);
         }
+        cx.data.notify_write(event, key, is_new);
         Ok(())
     });
 }
@@ -170,7 +180,7 @@ fn event_of(command: &Write) -> Event {
     match command {
         Write::Set => Event::JSON_SET,
         Write::Merge => Event::JSON_MERGE,
-        Write::Del => Event::JSON_DEL,
+        Write::Del | Write::DelKeepingEmpty => Event::JSON_DEL,
         Write::Clear => Event::JSON_CLEAR,
         Write::Toggle => Event::JSON_TOGGLE,
         Write::NumIncrBy => Event::JSON_NUMINCRBY,

@@ -138,3 +138,20 @@ fn a_document_too_large_to_decode_is_passed_on_as_a_payload() {
     assert_eq!(store.run(&[b"RESTORE", b"copy", b"0", &dump]).reply, b"+OK\r\n");
     assert!(store.show("JSON.GET copy") == text);
 }
+
+#[test]
+fn a_replica_keeps_an_emptied_document_only_if_its_primary_does() {
+    for (is_like_valkey, kept) in [(true, "[]"), (false, "(null)")] {
+        let mut replica = Store::new(false);
+        replica.expired = Expired::Ignore;
+        replica.counters.primary_is_like_valkey = is_like_valkey;
+        replica.check_shown(&[
+            ("JSON.SET doc $ [1]", "+OK"),
+            ("JSON.DEL doc $[0]", ":1"),
+            ("JSON.GET doc", kept),
+        ]);
+    }
+    let mut primary = Store::new(false);
+    primary.line("JSON.SET doc $ [1]");
+    assert_eq!(primary.line("JSON.DEL doc $[0]").effects, ["DEL doc"]);
+}
