@@ -48,6 +48,7 @@ fn assert_enforced(port: u16, admin: &mut Client) {
 fn a_cluster_proxy_does_not_answer_for_a_deleted_user() {
     let port = ports::reserve();
     let (_node, mut admin) = cluster_node(&["--cluster-proxy-port", &port.to_string()]);
+    wait_for_port(port);
     admin.ok("ACL SETUSER a on >pw ~* +@all");
     let mut client = log_in(port, "a");
     client.ok("SET key 1");
@@ -64,6 +65,7 @@ fn a_cluster_proxy_does_not_answer_for_a_deleted_user() {
 fn at_a_cluster_proxy_port() {
     let port = ports::reserve();
     let (_node, mut admin) = cluster_node(&["--cluster-proxy-port", &port.to_string()]);
+    wait_for_port(port);
     assert_enforced(port, &mut admin);
     admin.ok("ACL SETUSER default on resetpass >pw resetkeys");
     let mut default = until("the proxy knows the password", || {
@@ -126,6 +128,7 @@ fn users_that_have_left_do_not_fill_maxclients() {
 fn a_transaction_does_not_run_after_its_user_has_lost_multi() {
     let port = ports::reserve();
     let (_node, mut admin) = cluster_node(&["--cluster-proxy-port", &port.to_string()]);
+    wait_for_port(port);
     for watch in ["UNWATCH", "WATCH n"] {
         admin.ok("ACL SETUSER app on >pw ~* +@all");
         let mut app = log_in(port, "app");
