@@ -14,8 +14,10 @@ use wire::command::{self, Command, CommandId};
 const NEVER: &str =
     "-@admin -migrate -cluster -lossless -wait -waitaof -client|reply -script|debug";
 
-/// For these the direct connection is to the node, and for all others to a standalone server.
-const DIFFER_IN_A_CLUSTER: [&str; 3] = ["move 1 1", "clusterscan 1", "pubsub channels"];
+/// For requests that begin with these, the direct connection is to the node, and for all others to
+/// a standalone server.
+const DIFFER_IN_A_CLUSTER: [&str; 5] =
+    ["move 1 1", "clusterscan 1", "pubsub channels", "module list", "ft."];
 
 const CATEGORIES: &str = "@read @write @fast @slow @connection @transaction @pubsub @scripting \
     @keyspace @string multi exec discard watch unwatch ping echo select incr mset del command \
@@ -115,7 +117,9 @@ fn replies_and_effects_equal_those_of_a_direct_connection() {
                 let found = port.run(&user, &case);
                 let mut expected = expected.clone();
                 if port.name.contains("cluster") {
-                    if case.lines.iter().any(|line| DIFFER_IN_A_CLUSTER.contains(&&**line)) {
+                    let differs =
+                        |start: &&str| case.lines.iter().any(|line| line.starts_with(start));
+                    if DIFFER_IN_A_CLUSTER.iter().any(differs) {
                         expected = direct_node.run(&user, &case);
                     }
                     allow_refusals(&found.0, &mut expected, &unchanged);

@@ -265,6 +265,8 @@ fn a_replica_that_is_not_in_sync_refuses_the_reads_of_a_proxy() {
     proxy.ok("DEPLOYMENT PROXIED READONLY");
     proxy.repeat_until("EXISTS a", ":0");
     (1..3).for_each(|step| set.servers[(replica + step) % 3].process.kill());
+    // An earlier read could never be confirmed, and would end its connection.
+    expect(set.servers[replica].port, "INFO replication", "master_link_status:down");
     proxy.repeat_until("EXISTS a", &format!("-{}", wire::proxied::NOT_IN_SYNC));
 }
 
