@@ -49,7 +49,8 @@ impl Process {
             // Certificates are not simulated.
             Action::LoadTls { ticket, .. } => {
                 let loaded = Box::new(TlsLoaded::Ok(TlsInfo::default()));
-                self.deliver_after(1_000_000, Incoming::JobDone(ticket, loaded), core);
+                let job = machine::Job::new(move |_| loaded);
+                self.deliver_after(1_000_000, Incoming::JobDone(ticket, job), core);
             }
             // Pipes and Unix sockets are not simulated.
             Action::ConnectInProcess { token, address, .. } => {
@@ -75,9 +76,8 @@ impl Process {
             Action::ResumeReads { conn } => self.resume_reads(conn, core),
             Action::File { ticket, op } => self.file(ticket, op, core),
             Action::Offload { ticket, job } => {
-                let result = job.run(&mut || {});
-                let cost = core.rng.between(10_000, 200_000);
-                self.deliver_after(cost, Incoming::JobDone(ticket, result), core);
+                let cost = core.rng.between(core.job_time.0, core.job_time.1);
+                self.deliver_after(cost, Incoming::JobDone(ticket, job), core);
             }
             // Child processes and probes always succeed.
             Action::Spawn { ticket, .. } | Action::Probe { ticket, .. } => {

@@ -75,6 +75,8 @@ pub(crate) struct Core {
     pub(crate) last_message_arrival: BTreeMap<(Address, Address), u64>,
     /// Range of the message delay, in nanoseconds.
     pub(crate) message_delay: (u64, u64),
+    /// Range of the time that a job takes, in nanoseconds.
+    pub(crate) job_time: (u64, u64),
     /// See [`machine::Out::time_slice`].
     pub(crate) time_slice: Span,
     /// Groups of state machines that exit together.
@@ -96,6 +98,7 @@ impl Core {
             transcript: Vec::new(),
             last_message_arrival: BTreeMap::new(),
             message_delay: (1_000, 50_000),
+            job_time: (10_000, 200_000),
             time_slice: Span::millis(2),
             process_groups: Vec::new(),
             seed,

@@ -80,7 +80,9 @@ impl Process {
                 }
                 self.call(Event::FileDone { ticket, result }, core);
             }
-            Incoming::JobDone(ticket, result) => self.call(Event::JobDone { ticket, result }, core),
+            Incoming::JobDone(ticket, job) => {
+                self.call(Event::JobDone { ticket, result: job.run(&mut || {}) }, core);
+            }
             Incoming::Program(ticket, course) => self.call(Event::Program { ticket, course }, core),
             Incoming::Message(from, message) => self.call(Event::Message { from, message }, core),
             Incoming::Signal(signal) => self.call(Event::Signal(signal), core),

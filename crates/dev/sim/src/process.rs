@@ -34,7 +34,8 @@ pub(crate) enum Incoming {
     ListenFailed(Token, NetError),
     Resolved(Token, Vec<IpAddr>),
     FileDone(Ticket, Result<FileOutput, FileError>),
-    JobDone(Ticket, AnyMessage),
+    /// The job runs only now, so that it keeps what it shares with its state machine until its end.
+    JobDone(Ticket, machine::Job),
     Program(Ticket, ChildStatus),
     Message(Address, AnyMessage),
     Signal(Signal),

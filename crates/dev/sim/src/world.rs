@@ -125,6 +125,11 @@ impl World {
         self.core.message_delay = (shortest, longest.max(shortest + 1));
     }
 
+    /// Sets how long each job takes that begins from now on.
+    pub fn set_job_time(&mut self, time: Span) {
+        self.core.job_time = (time.0, time.0 + 1);
+    }
+
     /// Virtual time in nanoseconds.
     pub fn time(&self) -> u64 {
         self.core.time

@@ -5,7 +5,7 @@
 pub type Mode = (&'static str, &'static str, u32, f64);
 
 /// All modes. Most of the fixed seeds run deployments.
-pub const MODES: [Mode; 20] = [
+pub const MODES: [Mode; 21] = [
     ("simulation", "", 10, 0.05),
     ("subscribers", "--pubsub", 2, 0.025),
     ("proxies", "--proxies", 3, 0.025),
@@ -24,6 +24,7 @@ pub const MODES: [Mode; 20] = [
     ("deployments", "--deployments", 24, 0.075),
     ("operator", "--operator", 24, 0.075),
     ("sick hosts", "--sick-hosts", 6, 0.05),
-    ("exactly once", "--exactly-once", 40, 0.05),
+    ("exactly once", "--exactly-once", 40, 0.025),
     ("exactly once in clusters", "--exactly-once-cluster", 2, 0.05),
+    ("search", "--search", 4, 0.025),
 ];

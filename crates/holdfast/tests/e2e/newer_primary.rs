@@ -1,6 +1,8 @@
 //! The replication stream of a primary newer than Redis 7.0, sent by a mock primary.
 
 use crate::mock;
+use std::io::{self, Write};
+use std::net::TcpStream;
 use testkit::Server;
 use testkit::client::{request, requests, show};
 
@@ -57,4 +59,63 @@ fn a_json_document_that_valkey_has_emptied_still_exists() {
     let mut client = replica.client();
     client.ok(&format!("REPLICAOF 127.0.0.1 {port}"));
     client.repeat_until("JSON.GET doc", "[2]");
+}
+
+/// An empty snapshot with auxiliary data of Redis's module type `ft_index0`.
+fn snapshot_with_indexes() -> Vec<u8> {
+    let characters = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    let bits = |own: &u8| characters.iter().position(|known| known == own).expect("valid") as u64;
+    let id = b"ft_index0".iter().fold(0, |id, own| id << 6 | bits(own)) << 10;
+    [&b"REDIS0011\xf7\x81"[..], &id.to_be_bytes(), b"\x02\x01\0\xff", &[0; 8]].concat()
+}
+
+/// A primary with that snapshot. `answer` serves its second connection.
+fn primary_with_indexes(answer: impl Fn(&TcpStream) -> io::Result<()> + Send + 'static) -> u16 {
+    let stream = requests(["HSET book:1 year 5", "FT.CREATE books SCHEMA year NUMERIC"]);
+    let (resync, mut link) = (mock::full_resync(&snapshot_with_indexes()), None);
+    mock::serve(move |connection| {
+        if link.is_none() {
+            return mock::handshake(link.insert(connection), &resync);
+        }
+        let answered = answer(&connection);
+        link.as_ref().expect("it has connected").write_all(&stream).and(answered)
+    })
+}
+
+#[test]
+fn a_replica_copies_the_indexes_that_its_primary_describes() {
+    let describer = Server::start();
+    describer.client().ok("FT.CREATE books SCHEMA year NUMERIC");
+    describer.client().ok("FT.CREATE only-described PREFIX 1 book: SCHEMA year NUMERIC");
+    let describer_port = describer.port;
+    let port = primary_with_indexes(move |mut connection| {
+        let mut upstream = TcpStream::connect(("127.0.0.1", describer_port))?;
+        let (mut replies, mut client) = (upstream.try_clone()?, connection.try_clone()?);
+        std::thread::spawn(move || io::copy(&mut replies, &mut client));
+        io::copy(&mut connection, &mut upstream).map(drop)
+    });
+    let mut replica = Server::with(&["--appendonly", "yes"]);
+    let second = Server::start();
+    replica.client().ok(&format!("REPLICAOF 127.0.0.1 {port}"));
+    second.client().ok(&format!("REPLICAOF 127.0.0.1 {}", replica.port));
+    let query = "FT.SEARCH only-described @year:[5,5] NOCONTENT DIALECT 2";
+    for server in [&replica, &second] {
+        server.client().repeat_until(query, "[:1 book:1]");
+    }
+    assert!(!replica.dir.log().contains("CRITICAL"), "{}", replica.dir.log());
+    replica.client().ok("REPLICAOF NO ONE");
+    replica.client().wait_for_info("aof_rewrite_in_progress", "0");
+    replica.process.kill();
+    replica.restart();
+    replica.client().repeat_until(query, "[:1 book:1]");
+}
+
+#[test]
+fn a_replica_that_may_not_read_the_indexes_says_so_and_serves_its_own_replicas() {
+    let port = primary_with_indexes(|mut connection| connection.write_all(b"-NOPERM no\r\n"));
+    let (replica, second) = (Server::start(), Server::start());
+    replica.client().ok(&format!("REPLICAOF 127.0.0.1 {port}"));
+    second.client().ok(&format!("REPLICAOF 127.0.0.1 {}", replica.port));
+    second.client().repeat_until("HGET book:1 year", "5");
+    assert!(replica.dir.log().contains("'holdfast preflight' prints the FT.CREATE"));
 }

@@ -9,6 +9,7 @@ mod backup_log;
 mod checklist;
 mod cluster;
 mod cluster_databases;
+mod cluster_search;
 mod cluster_tool;
 mod connection_options;
 mod dashboard;

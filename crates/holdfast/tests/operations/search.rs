@@ -6,6 +6,7 @@ use testkit::client::Client;
 use testkit::deployment::{Deployment, connect};
 use testkit::{Outcome, Server, TestDir, holdfast_command};
 
+pub(crate) const CLUSTER: &str = "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 1";
 const CREATE: &str = "FT.CREATE docs ON JSON SCHEMA $.tag AS tag TAG";
 const FIRST: [&str; 3] = [CREATE, "FT.ALIASADD alias docs", r#"JSON.SET a $ {"tag":"x","n":1}"#];
 const LATER: [&str; 2] = [
@@ -37,7 +38,21 @@ fn a_backup_has_the_indexes_of_its_snapshot_and_its_log() {
     assert_eq!(proxy.line("GET kept"), "1");
     restore(&dir, cluster.port, &["--match", "*"], 0);
     assert_eq!(proxy.lines(&["JSON.GET a $.n", "JSON.GET c $.n"]), ["[1]", "[3]"]);
-    assert!(proxy.line(CREATE).contains("not supported in cluster mode"));
+    assert!(proxy.line(CREATE).contains("not supported in a manual cluster"));
+
+    // The definitions of a cluster's backup come from one of its shards.
+    let (cluster, second_dir) = (Deployment::declare_without_password(4, CLUSTER), TestDir::new());
+    let cluster = cluster.try_start().expect("it forms");
+    restore(&dir, cluster.first, &[], 0);
+    let mut proxy = Client::connect(cluster.proxy(0));
+    assert_eq!(proxy.line(QUERY), "[:2 b a]");
+    let _follower = follow(cluster.first, &second_dir, &[]);
+    run(&mut proxy, &["FT.ALIASDEL alias", "FT.ALIASADD second docs"]);
+    assert_eq!(proxy.line("FT.SEARCH second * LIMIT 0 0"), "[:3]");
+    wait_for_archive(&second_dir);
+    restore(&second_dir, target.port, &[], 0);
+    let replies = target.client().lines(&[QUERY, "FT.SEARCH second * LIMIT 0 0"]);
+    assert_eq!(replies, ["-No such index alias", "[:3]"]);
 }
 
 #[test]

@@ -10,11 +10,21 @@ const PACKAGES: [&str; 4] =
 
 #[test]
 fn no_checkpoint_is_lost_when_primaries_are_killed() {
+    kill_primaries(3, "");
+}
+
+#[test]
+fn no_checkpoint_is_lost_when_primaries_of_a_cluster_are_killed() {
+    kill_primaries(6, "cluster-enabled yes\ndeployment-shards 2\ndeployment-replicas 2");
+}
+
+fn kill_primaries(servers: u16, directives: &str) {
     let failovers = if std::env::var_os(sampling::EXHAUSTIVE).is_some() { 80 } else { 3 };
     let packages = pip::packages(Path::new(env!("CARGO_TARGET_TMPDIR")), &PACKAGES);
-    let mut set = Deployment::declare_without_password(3, "").try_start().expect("it forms");
+    let mut set =
+        Deployment::declare_without_password(servers, directives).try_start().expect("it forms");
     let proxy = Server::run(TestDir::new(), |_, port| {
-        let (peers, port) = (peers(set.first, 3), port.to_string());
+        let (peers, port) = (peers(set.first, servers), port.to_string());
         holdfast_command(&["proxy", "--deployment", &peers, "--port", &port])
     });
     proxy.client().repeat_until("DBSIZE", ":0");
@@ -22,8 +32,9 @@ fn no_checkpoint_is_lost_when_primaries_are_killed() {
     command.env("PYTHONPATH", packages.expect("packages")).arg(proxy.port.to_string());
     let mut program = Script::start(&mut command).expect("it starts");
     program.line("working").expect("it works");
-    for _ in 0..failovers {
-        let primary = set.primary();
+    for round in 0..failovers {
+        let primaries = set.with_role("primary");
+        let primary = primaries[round % primaries.len()];
         set.kill(&[primary]);
         // The proxy's reply shows that there is a new primary.
         proxy.client().integer("DBSIZE");

@@ -39,6 +39,7 @@ mod lua_programs;
 mod manual_failover;
 mod memory;
 mod migration;
+mod mirror_indexes;
 mod mixed_cluster;
 mod monitoring_fields;
 mod newer_config;

@@ -6,6 +6,7 @@ mod find;
 mod flags;
 mod id;
 pub mod keys;
+pub mod search;
 mod table;
 #[cfg(test)]
 mod tests;

@@ -44,6 +44,7 @@ pub use link::transfer_time;
 pub use manager::{Announcement, Manager, Situation, State, Status};
 pub use observation::ClusterNode;
 pub use order::{ORDER_LIFETIME, Order};
+pub use peers::IndexCommands;
 pub use planner::Slots;
 pub use report::Report;
 pub use service_watch::ServiceWatch;

@@ -35,6 +35,8 @@ pub(crate) enum Outcome {
     Merge(Option<Settings>),
     /// The result of an update of the peer's function libraries.
     Libraries(Result<(), String>),
+    /// The result of an update of its index definitions.
+    Indexes(Result<(), String>),
 }
 
 /// What a request is for.
@@ -44,6 +46,7 @@ pub(crate) enum Purpose {
     Order,
     Merge,
     Libraries,
+    Indexes,
 }
 
 #[derive(Debug, Default)]
@@ -174,6 +177,7 @@ impl Link {
         match self.request.take() {
             Some(Request { purpose: Purpose::Order, .. }) => Outcome::Order(Err(why)),
             Some(Request { purpose: Purpose::Libraries, .. }) => Outcome::Libraries(Err(why)),
+            Some(Request { purpose: Purpose::Indexes, .. }) => Outcome::Indexes(Err(why)),
             _ => Outcome::Report(Err(why)),
         }
     }
@@ -252,6 +256,7 @@ impl Link {
                 );
             }
             Some(Purpose::Libraries) => return Outcome::Libraries(result),
+            Some(Purpose::Indexes) => return Outcome::Indexes(result),
             Some(Purpose::Report) | None => {}
         }
         let text = reply.as_bytes().and_then(|bytes| str::from_utf8(bytes).ok());

@@ -13,7 +13,7 @@ use crate::departure::Reliance;
 use crate::libraries::LibraryUpdate;
 use crate::observation::{ClusterNode, Observation};
 use crate::order::Order;
-use crate::peers::{Peer, Peers};
+use crate::peers::{IndexCommands, Peer, Peers};
 use crate::plan::{self, Next, Step};
 use crate::report::Report;
 use crate::settings::Settings;
@@ -50,6 +50,8 @@ pub struct Situation<'s> {
     pub is_isolated: bool,
     /// It has function libraries to send to other shards.
     pub has_library_update: bool,
+    /// Present if it owns the definitions of its cluster's search indexes.
+    pub index_commands: Option<IndexCommands<'s>>,
     /// Its settings.
     pub settings: &'s Settings,
     /// A client waits for a change of the settings, or for their verification.
@@ -222,6 +224,12 @@ impl Manager {
     /// Polls all peers at once. The survey is incomplete until they have answered.
     pub fn poll_now(&mut self, now: Instant) {
         self.peers.refresh(now);
+        self.wake();
+    }
+
+    /// This server's index definitions have changed, and those of its peers may have too.
+    pub fn on_index_change(&mut self) {
+        self.peers.poll_again();
         self.wake();
     }
 
@@ -403,6 +411,10 @@ impl Manager {
         if self.peers.is_complete() {
             let next = self.plan(situation, now);
             begun = self.carry_out(next, now, out);
+        }
+        // After the plan, whose orders must not wait for a client that keeps changing the indexes.
+        if let Some(commands) = situation.index_commands {
+            self.peers.share_indexes(own, commands, now, out);
         }
         self.verify_users(situation, now);
         self.urgent_since = situation.is_urgent.then(|| self.urgent_since.unwrap_or(now));

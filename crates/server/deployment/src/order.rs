@@ -1,6 +1,7 @@
 //! What the manager asks of a server: the arguments of DEPLOYMENT ORDER after the clock.
 
 use crate::libraries::LibraryUpdate;
+use crate::settings::{escape, unescape};
 use lossless::{Address, DeploymentId};
 use machine::Span;
 
@@ -47,6 +48,8 @@ pub enum Order {
     Libraries(Box<LibraryUpdate>),
     /// Send all function libraries to the other shards.
     ShareLibraries,
+    /// Have exactly the search indexes and aliases that these encoded commands define.
+    Indexes(Vec<Vec<u8>>),
 }
 
 impl Order {
@@ -75,6 +78,10 @@ impl Order {
             Order::Declare(shards, replicas) => format!("DECLARE {shards} {replicas}"),
             Order::ExpectRemoval => "EXPECT-REMOVAL".into(),
             Order::Cluster(words) => format!("CLUSTER {}", words.join(" ")),
+            Order::Indexes(commands) => {
+                let commands = commands.iter().map(|command| escape(command));
+                return ["INDEXES".into()].into_iter().chain(commands).collect();
+            }
             Order::Libraries(update) => format!("LIBRARIES {}", update.words().join(" ")),
         };
         line.split(' ').map(String::from).collect()
@@ -111,6 +118,9 @@ impl Order {
                 Order::Cluster(words[1..].iter().copied().map(String::from).collect())
             }
             ["LIBRARIES", rest @ ..] => Order::Libraries(Box::new(LibraryUpdate::parse(rest)?)),
+            ["INDEXES", commands @ ..] => {
+                Order::Indexes(commands.iter().map(|word| unescape(word)).collect::<Option<_>>()?)
+            }
             _ => return None,
         })
     }
@@ -135,6 +145,8 @@ mod tests {
             "FAILOVER a:1",
             "TAKEOVER",
             "SHARE-LIBRARIES",
+            "INDEXES",
+            "INDEXES a%20b c",
             "BALANCED 4",
             "DECLARE 3 1",
             "EXPECT-REMOVAL",

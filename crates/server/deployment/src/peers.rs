@@ -18,6 +18,9 @@ const LOOKUP_PERIOD: Span = Span::millis(500);
 /// The pause before an exchange of settings that has changed nothing is repeated.
 const MERGE_PERIOD: Span = Span::millis(500);
 
+/// Returns the encoded commands that define a server's search indexes.
+pub type IndexCommands<'c> = &'c dyn Fn() -> Vec<Vec<u8>>;
+
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     entries: Vec<Entry>,
@@ -62,6 +65,10 @@ pub(crate) struct Peer {
     settings: Option<Settings>,
     /// The result of the last update of its function libraries, until it is taken.
     library_answer: Option<Result<(), String>>,
+    /// It has been sent the index definitions since its last report.
+    has_been_sent_indexes: bool,
+    /// The next poll is due at once, although its report is still current.
+    is_poll_wanted: bool,
 }
 
 impl Peer {
@@ -77,6 +84,7 @@ impl Peer {
 
     fn due(&self, period: Span, outdated_at: Instant) -> Instant {
         let next = match self.asked {
+            _ if self.is_poll_wanted && self.failure.is_none() => outdated_at,
             Some(asked) if asked >= outdated_at || self.failure.is_some() => asked + period,
             _ => outdated_at,
         };
@@ -96,7 +104,15 @@ impl Peer {
                 self.library_answer = Some(result);
                 return None;
             }
-            Outcome::Report(Ok(report)) => (self.report, self.failure) = (Some(report), None),
+            Outcome::Indexes(result) => {
+                // After a refusal, the next attempt waits for the regular poll.
+                self.is_poll_wanted |= result.is_ok();
+                return None;
+            }
+            Outcome::Report(Ok(report)) => {
+                (self.report, self.failure) = (Some(report), None);
+                self.has_been_sent_indexes = false;
+            }
             Outcome::Report(Err(why)) => {
                 self.failure = Some((why, self.failure.as_ref().map_or(now, |failure| failure.1)));
             }
@@ -191,6 +207,11 @@ impl Peers {
         self.outdated_at = asked.fold(now, Instant::max) + Span(1);
     }
 
+    /// The same, but the present reports stay current.
+    pub(crate) fn poll_again(&mut self) {
+        self.peers.values_mut().for_each(|peer| peer.is_poll_wanted = true);
+    }
+
     /// Closes all connections, and forgets the reports.
     pub(crate) fn stop(&mut self, out: &mut Out) {
         let peers = std::mem::take(&mut self.peers).into_values();
@@ -246,7 +267,7 @@ impl Peers {
                 let to = (address, &self.options, Token(TOKENS | self.tokens));
                 let words = request(peer);
                 peer.link.poll((&words, self.findings.deployment()), to, now, out);
-                peer.asked = Some(now);
+                (peer.asked, peer.is_poll_wanted) = (Some(now), false);
             } else {
                 let outcome = peer.link.fail("does not answer".into(), out);
                 result = peer.record(outcome, now).or(result);
@@ -267,9 +288,48 @@ impl Peers {
         let clock = peer.current().map_or(0, |report| report.clock);
         let mut words = vec!["DEPLOYMENT".into(), "ORDER".into(), clock.to_string()];
         words.extend(order.words());
-        let is_update = matches!(order, Order::Libraries(_));
-        let purpose = if is_update { Purpose::Libraries } else { Purpose::Order };
+        let purpose = match order {
+            Order::Libraries(_) => Purpose::Libraries,
+            Order::Indexes(_) => Purpose::Indexes,
+            _ => Purpose::Order,
+        };
         peer.link.send(purpose, &words, now, out)
+    }
+
+    /// Sends the index definitions to each serving primary that has reported other ones, once for
+    /// each such report.
+    pub(crate) fn share_indexes(
+        &mut self,
+        own: &Report,
+        commands: IndexCommands<'_>,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        let digest = &own.search.index_digest;
+        let is_outdated = |peer: &Report| {
+            own.shares_deployment(peer)
+                && peer.node != own.node
+                && peer.lossless.is_serving
+                && !peer.cluster.slots.is_empty()
+                && peer.search.index_digest.is_some()
+                && peer.search.index_digest != *digest
+        };
+        let mut outdated = Vec::new();
+        for (address, peer) in &mut self.peers {
+            if peer.is_idle()
+                && !peer.has_been_sent_indexes
+                && peer.current().is_some_and(is_outdated)
+            {
+                peer.has_been_sent_indexes = true;
+                outdated.push(address.clone());
+            }
+        }
+        if !outdated.is_empty() {
+            let order = Order::Indexes(commands());
+            for address in &outdated {
+                self.order(address, &order, now, out);
+            }
+        }
     }
 
     /// Takes the answers to updates of the function libraries.

@@ -5,7 +5,8 @@ mod groups;
 mod states;
 
 pub use groups::{
-    Activity, AsWitness, Cluster, Directives, Functions, Lossless, Memory, Replication, Shared,
+    Activity, AsWitness, Cluster, Directives, Functions, Lossless, Memory, Replication, Search,
+    Shared,
 };
 pub use states::{Lifecycle, Service};
 
@@ -123,6 +124,8 @@ report! {
     cluster: Cluster,
     /// Its function libraries.
     functions: Functions,
+    /// Its search indexes.
+    search: Search,
     /// The shared settings and users, and what proves them current.
     shared: Shared,
 }

@@ -73,6 +73,13 @@ impl Path {
         self.segments.iter().all(Segment::is_single)
     }
 
+    /// Returns true only if a valid path with this text [is single](Path::is_single). It is much
+    /// faster than parsing.
+    pub fn is_surely_single(text: &[u8]) -> bool {
+        !text.array_windows().any(|pair| pair == b"..")
+            && !text.iter().any(|byte| matches!(byte, b'*' | b',' | b':' | b'?'))
+    }
+
     /// Returns all matches in Redis's order, also for a legacy path.
     pub fn select<'d>(&self, document: &'d Document) -> Result<Vec<Node<'d>>, Error> {
         Ok(self.nodes(document, &mut Budget::new(document))?.into_iter().collect())

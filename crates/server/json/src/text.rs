@@ -72,13 +72,31 @@ fn write_packed_container(container: &[u8], out: &mut Vec<u8>) {
     out.push(if is_object { b'{' } else { b'[' });
     while !items.is_empty() {
         if is_object {
-            items = write_packed(items, out);
-            out.push(b':');
+            items = write_packed_item(items, b':', out);
         }
-        items = write_packed(items, out);
-        out.push(b',');
+        items = write_packed_item(items, b',', out);
     }
     close(if is_object { b'}' } else { b']' }, out);
+}
+
+/// Most items are short strings, for which a copy of a fixed size is faster than an exact one.
+#[inline(always)]
+fn write_packed_item<'b>(items: &'b [u8], separator: u8, out: &mut Vec<u8>) -> &'b [u8] {
+    const BLOCK: usize = 16;
+    let len = usize::from(items[0].wrapping_sub(packed::SHORT_STRING));
+    if len + 3 <= BLOCK
+        && let Some(block) = items.first_chunk::<BLOCK>()
+    {
+        let start = out.len();
+        out.extend_from_slice(block);
+        let text = &mut out[start..start + BLOCK];
+        (text[0], text[len + 1], text[len + 2]) = (b'"', b'"', separator);
+        out.truncate(start + len + 3);
+        return &items[1 + len..];
+    }
+    let rest = write_packed(items, out);
+    out.push(separator);
+    rest
 }
 
 /// Writes the closing bracket in place of the comma after the last child.

@@ -102,7 +102,7 @@ impl Node {
                 self.reset_statistics(cx.out);
                 reply.ok();
             }
-            CommandId::ModuleList => module::list(self.clustering.is_some(), reply),
+            CommandId::ModuleList => module::list(self.has_search(), reply),
             CommandId::ModuleLoad | CommandId::ModuleLoadex => {
                 reply.error("ERR Error loading the extension: Holdfast does not support modules");
             }

@@ -121,8 +121,9 @@ impl Store {
 
 /// Discarding keys. `cargo xtask tidy` keeps the node's other files from doing that directly.
 impl Store {
-    /// Removes all keys from all databases, and the slot markers that describe them.
+    /// Removes all keys from all databases, their indexes, and the slot markers that describe them.
     pub(crate) fn clear(&mut self, proof: &Proof) {
+        self.keyspace.clear_index_definitions();
         self.keyspace.migration.markers.clear();
         (0..self.keyspace.databases()).for_each(|db| self.clear_database(db, proof));
     }

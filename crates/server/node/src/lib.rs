@@ -24,6 +24,7 @@ mod file_owner;
 mod flows;
 mod fresh_start;
 mod hash_seed;
+mod index_digest;
 mod index_waiters;
 mod isolation;
 mod listeners;

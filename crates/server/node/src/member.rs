@@ -17,6 +17,7 @@ mod departure;
 mod deployment_command;
 mod generation;
 mod hooks;
+mod indexes;
 mod interface;
 mod libraries;
 mod lossless_command;
@@ -41,6 +42,7 @@ mod witness_links;
 
 use crate::comparison::Comparison;
 use crate::file_owner::{FileIds, FileOwner};
+use crate::index_digest::IndexDigest;
 use crate::lossless_mode::{HeldReplies, LosslessMode};
 use crate::member_profile::MemberProfile;
 use crate::node::Node;
@@ -94,12 +96,13 @@ struct Member {
     reply_table: ReplyTable,
     retirements: Retirements,
 
-    // Shared settings, users and functions.
+    // Shared settings, users, functions and index definitions.
     changes: Changes,
     user_handover: UserHandover,
     verification: Verification,
     trust_code: TrustCode,
     libraries: SharedLibraries,
+    indexes: IndexDigest,
 }
 
 impl OptionalMember {
@@ -161,6 +164,7 @@ impl Member {
             verification: Verification::default(),
             trust_code: TrustCode::new(config),
             libraries: SharedLibraries::default(),
+            indexes: IndexDigest::default(),
         })
     }
 

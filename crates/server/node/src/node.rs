@@ -30,7 +30,7 @@ use crate::shared_settings::SharedSettings;
 use crate::shutdown::Shutdown;
 use crate::slot_jobs::{ShardMarkers, SlotClaims, SlotExport, SlotImport, SlotJobs, SlotPause};
 use crate::snapshot::Snapshot;
-use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
+use crate::statistics::{CommandLogs, SlotStats, Statistics};
 use crate::turns::Turns;
 use crate::usage::Usage;
 use crate::user_pacing::UserPacing;
@@ -164,7 +164,7 @@ pub struct Node {
 }
 
 /// The most units of active expiry per cycle. One unit examines twenty keys.
-const EXPIRE_UNITS: u32 = 16;
+pub(crate) const EXPIRE_UNITS: u32 = 16;
 
 /// A seed from the run id, which is random.
 pub(crate) fn seed(run_id: &str) -> u64 {
@@ -579,43 +579,6 @@ impl Node {
         if idle { 0 } else { gate::MEMORY }
     }
 
-    /// Runs the periodic tasks, every 100 ms.
-    pub(crate) fn cron(&mut self, now: Now, out: &mut Out) {
-        debug_assert!(self.scripting.paused().is_none(), "no snapshot may start during a script");
-        self.next_cron = now.mono + CRON_PERIOD;
-        self.check_save_points(now, out);
-        self.check_aof_size(now, out);
-        self.expire(EXPIRE_UNITS, now, out);
-        self.expire_local_keys(now);
-        self.blocking.mark_timed();
-        self.shrink_tables();
-        self.memory.measure_growth(self.config.memory.limit, &self.data.keyspace, now.mono, out);
-        self.memory.defrag_mut().check(&self.config.memory.defrag, &self.metrics, now.mono, out);
-        self.replica_links.check(&self.config, &self.sessions, now.mono, out);
-        self.count_good_replicas(now);
-        self.check_capacity(out);
-        self.tick_member(now, out);
-        self.check_backlog(now, out);
-        self.heartbeat(now);
-        self.recovery.allow_retry();
-        self.maintain_group(now, out);
-        self.check_isolation(now, out);
-        self.update_record(now, out);
-        self.check_clients(now, out);
-        self.migrations.drop_idle(now.mono, out);
-        self.refresh_certificates(now, out);
-        self.send_bus_access(out);
-        let Traffic { repl_input, repl_output, .. } = self.statistics.traffic;
-        let (input, output) = (self.metrics.net_input, self.metrics.net_output);
-        let (turns, busy_us) = (self.metrics.turns.count, self.metrics.turns.total.as_micros());
-        let totals =
-            [self.statistics.processed, input, output, repl_input, repl_output, turns, busy_us];
-        self.statistics.rates.sample(now.mono, totals);
-        if let Some(clustering) = &mut self.clustering {
-            clustering.request_report();
-        }
-    }
-
     /// Hands the completion of a file operation to the part that has submitted it.
     fn file_done(
         &mut self,
@@ -718,6 +681,9 @@ impl Machine for Node {
             event if self.member.owns(&event) => self.on_member_event(event, now, out),
             event if self.recovery.role_check().owns(&event) => {
                 self.recovery.role_check_mut().handle(&event, &self.run_id, out);
+            }
+            event if self.primary_link.index_query().owns(&event) => {
+                self.primary_link.index_query_mut().handle(&event, out);
             }
             event if self.is_export_event(&event) => self.on_export_event(event, now, out),
             Event::Body { conn, body } => self.body(conn, body),

@@ -3,6 +3,7 @@
 
 mod divergence;
 mod full_sync;
+mod index_query;
 mod stream_decoder;
 mod translate;
 
@@ -16,6 +17,7 @@ use cluster::NodeId;
 use config::Config;
 use core::net::IpAddr;
 use divergence::Backoff;
+use index_query::IndexQuery;
 use machine::{Action, CloseReason, ConnId, Instant, NetError, Out, Span, Token};
 use replication::{
     AckOffsets, Claim, CopyReport, Link, LinkEvent, LinkOptions, ReplicationId, Target,
@@ -57,6 +59,7 @@ pub(crate) struct PrimaryLink {
     unreadable: Option<String>,
     /// In a cluster, the node that the link has to lead to.
     primary_id: Option<NodeId>,
+    index_query: IndexQuery,
 }
 
 /// The link and its target.
@@ -106,7 +109,17 @@ impl PrimaryLink {
             link.drop_link(now, out);
         }
         self.abort_snapshot(out);
+        self.index_query.abort(out);
         (self.applier, self.primary_id) = (None, None);
+    }
+
+    #[inline]
+    pub(crate) fn index_query(&self) -> &IndexQuery {
+        &self.index_query
+    }
+
+    pub(crate) fn index_query_mut(&mut self) -> &mut IndexQuery {
+        &mut self.index_query
     }
 
     /// Makes the link replicate only from the cluster node with this ID.

@@ -7,6 +7,7 @@ mod accept;
 mod admit;
 mod authorize;
 mod blocking;
+mod cluster_search;
 mod cost;
 mod decode;
 mod execute;

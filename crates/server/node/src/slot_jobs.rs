@@ -35,6 +35,8 @@ pub(crate) mod link_command {
     pub(crate) const GIVEN: &[u8] = b"GIVEN";
     /// The next argument is the source's function libraries, as FUNCTION DUMP returns them.
     pub(crate) const LIBRARIES: &[u8] = b"LIBRARIES";
+    /// The next arguments are the commands that define the source's search indexes.
+    pub(crate) const INDEXES: &[u8] = b"INDEXES";
     /// Asks for an acknowledgement.
     pub(crate) const ACK: &[u8] = b"ACK";
 }

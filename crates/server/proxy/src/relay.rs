@@ -7,6 +7,7 @@ mod backends;
 mod clients;
 mod commands;
 pub(crate) mod config;
+mod cursors;
 mod deferred;
 mod flows;
 mod frontends;
@@ -29,6 +30,7 @@ use backends::Backends;
 use clients::Clients;
 use commands::Commands;
 use config::Setup;
+use cursors::SearchCursors;
 use deferred::Deferred;
 use frontends::Frontends;
 use links::Links;
@@ -58,6 +60,7 @@ pub struct Relay {
     /// By frontend index.
     probes: BTreeMap<u16, Probes>,
     trackers: Trackers,
+    cursors: SearchCursors,
     migrations: Migrations,
     statistics: Statistics,
     outcomes: Outcomes,
@@ -78,6 +81,7 @@ impl Relay {
             deferred: Deferred::default(),
             probes: BTreeMap::new(),
             trackers: Trackers::default(),
+            cursors: SearchCursors::default(),
             migrations: Migrations::default(),
             statistics: Statistics::new(setup.statistics, setup.host),
             outcomes: Outcomes::default(),

@@ -3,7 +3,9 @@
 //! Only GROUPBY and SORTBY keep rows. Every other stage handles one row at a time.
 
 mod cursor;
+mod cursors;
 mod group;
+mod merge;
 mod options;
 mod pipeline;
 
@@ -12,9 +14,13 @@ use std::cell::Cell;
 use wire::reply::Reply;
 
 pub use self::cursor::Cursor;
+pub use self::cursors::{CursorRequest, Cursors};
+use self::group::{Grouping, Groups};
+pub(crate) use self::merge::ShardRows;
 use self::options::Options;
 use self::pipeline::{Load, Pipeline, Stage};
 use crate::order::{self, Top, compare_values};
+use crate::partial::{Layer, Scope};
 use crate::plan::Matches;
 use crate::request::Request;
 use crate::source::Form;
@@ -23,9 +29,10 @@ use crate::{Budget, Error, Index, limits, results};
 
 /// The properties of a document or a group.
 struct Row {
-    /// The document, until the rows are grouped.
+    /// The document, until the rows are grouped or have left their shard.
     id: Option<u32>,
-    /// By slot. The slots after the last value may be left out.
+    /// By slot. The slots after the last value may be left out. With `LOAD *`, a row from another
+    /// shard has a further slot with a list of the names and values in its document.
     values: Vec<Option<Value>>,
 }
 
@@ -60,24 +67,52 @@ impl Index {
         budget: &mut Budget,
         reply: &mut Reply<'_>,
     ) -> Result<Option<Cursor>, Error> {
-        let (mut request, mut args) = Request::begin(args, self.definition(), budget)?;
-        let options = Options::parse(&mut args, &mut request, self.definition(), budget)?;
-        let matches = Matches::find(self, &request, Vec::new(), budget)?;
-        let pipeline = Pipeline::new(&options, self.definition(), &matches, budget)?;
-        let total = Cell::new(matches.len());
-        let run = Aggregation { index: self, request: &request, budget, total: &total };
+        let plan = Plan::new(Layer { index: self, scope: Scope::default() }, args, budget)?;
+        let run = plan.aggregation();
+        let rows = run.source(&plan.matches, &plan.pipeline, plan.options.adds_scores)?;
+        plan.finish(run.stages(&plan.pipeline.stages, rows)?, reply)
+    }
+}
 
-        let mut rows = run.source(&matches, &pipeline, options.adds_scores)?;
-        for stage in &pipeline.stages {
-            rows = run.stage(stage, rows)?;
-        }
-        let mut cursor = Cursor::new(options.cursor.unwrap_or_default());
+/// An aggregation whose matches have been found.
+struct Plan<'r> {
+    index: &'r Index,
+    request: Request<'r>,
+    options: Options<'r>,
+    matches: Matches<'r>,
+    pipeline: Pipeline,
+    budget: &'r Budget,
+    total: Cell<usize>,
+}
+
+impl<'r> Plan<'r> {
+    fn new(
+        Layer { index, scope }: Layer<'r>,
+        args: &'r [&'r [u8]],
+        budget: &'r mut Budget,
+    ) -> Result<Self, Error> {
+        let (mut request, mut args) = Request::begin(args, index.definition(), scope, budget)?;
+        let options = Options::parse(&mut args, &mut request, index.definition(), budget)?;
+        let matches = Matches::find(index, &request, Vec::new(), budget)?;
+        let pipeline = Pipeline::new(&options, index.definition(), &matches, budget)?;
+        let total = Cell::new(matches.len());
+        Ok(Plan { index, request, options, matches, pipeline, budget, total })
+    }
+
+    fn aggregation(&self) -> Aggregation<'_> {
+        let Plan { index, request, budget, total, .. } = self;
+        Aggregation { index, request, budget, total }
+    }
+
+    /// Writes the reply with the rows of the last stage, or returns them as a cursor.
+    fn finish(&self, rows: Rows<'_>, reply: &mut Reply<'_>) -> Result<Option<Cursor>, Error> {
+        let mut cursor = Cursor::new(self.options.cursor.unwrap_or_default());
         for row in rows {
-            let properties = run.output(row?, &pipeline)?;
-            cursor.push(properties, budget)?;
+            let properties = self.aggregation().output(row?, &self.pipeline)?;
+            cursor.push(properties, self.budget)?;
         }
-        cursor.total = total.get();
-        if options.cursor.is_some() {
+        cursor.total = self.total.get();
+        if self.options.cursor.is_some() {
             return Ok(Some(cursor));
         }
         cursor.write_rows(usize::MAX, reply);
@@ -123,6 +158,14 @@ impl<'r> Aggregation<'r> {
         })))
     }
 
+    fn stages(
+        self,
+        stages: impl IntoIterator<Item = &'r Stage>,
+        rows: Rows<'r>,
+    ) -> Result<Rows<'r>, Error> {
+        stages.into_iter().try_fold(rows, |rows, stage| self.stage(stage, rows))
+    }
+
     fn stage(self, stage: &'r Stage, mut rows: Rows<'r>) -> Result<Rows<'r>, Error> {
         let budget = self.budget;
         Ok(match stage {
@@ -150,11 +193,15 @@ impl<'r> Aggregation<'r> {
             }
             Stage::Sort { keys, limit } => Box::new(self.sort(rows, keys, *limit)?.map(Ok)),
             Stage::Group(grouping) => {
-                let groups = grouping.run(rows, self.index.seed, budget)?;
-                self.total.set(groups.len());
-                Box::new(groups.into_iter().map(Ok))
+                self.group_rows(grouping, grouping.reduce(rows, self.index.seed, budget)?)
             }
         })
+    }
+
+    fn group_rows(self, grouping: &Grouping, groups: Groups) -> Rows<'r> {
+        let rows = grouping.finish(groups);
+        self.total.set(rows.len());
+        Box::new(rows.into_iter().map(Ok))
     }
 
     fn load(self, mut row: Row, loads: &[Load]) -> Result<Row, Error> {
@@ -200,19 +247,28 @@ impl<'r> Aggregation<'r> {
 
     /// Returns the names and values that the reply has for a row.
     fn output(self, row: Row, pipeline: &Pipeline) -> Result<Vec<(Value, Value)>, Error> {
+        let document = match (row.id, row.get(pipeline.names.len())) {
+            (Some(id), _) if pipeline.loads_all => self.document(id, pipeline)?,
+            (_, Some(Value::List(document))) => document.to_vec(),
+            _ => Vec::new(),
+        };
         let named = pipeline.names.iter().zip(row.values);
-        let mut properties: Vec<_> =
-            named.filter_map(|(name, value)| Some((Value::Text(name.clone()), value?))).collect();
-        if let Some(id) = row.id.filter(|_| pipeline.loads_all) {
-            let form = self.request.reply_form();
-            results::visit_document(self.index, id, form, self.budget, |name, value| {
-                self.budget.spend(pipeline.names.len() / 4 + value.len() / 64)?;
-                if !pipeline.names.iter().any(|known| **known == *name) {
-                    properties.push((Value::text(name), Value::text(value)));
-                }
-                Ok(())
-            })?;
-        }
-        Ok(properties)
+        let named = named.filter_map(|(name, value)| Some((Value::Text(name.clone()), value?)));
+        let loaded =
+            document.as_chunks().0.iter().map(|[name, value]| (name.clone(), value.clone()));
+        Ok(named.chain(loaded).collect())
+    }
+
+    /// Returns the names and values, in turn, that `LOAD *` adds to a row.
+    fn document(self, id: u32, pipeline: &Pipeline) -> Result<Vec<Value>, Error> {
+        let (form, mut document) = (self.request.reply_form(), Vec::new());
+        results::visit_document(self.index, id, form, self.budget, |name, value| {
+            self.budget.spend(pipeline.names.len() / 4 + value.len() / 64)?;
+            if !pipeline.names.iter().any(|known| **known == *name) {
+                document.extend([Value::text(name), Value::text(value)]);
+            }
+            Ok(())
+        })?;
+        Ok(document)
     }
 }

@@ -1,6 +1,7 @@
 //! The definition of an index: the arguments of FT.CREATE and FT.ALTER.
 
 mod field;
+mod from_info;
 mod vector_field;
 
 use std::sync::Arc;
@@ -100,7 +101,7 @@ impl Definition {
         // Parsing again resolves the names in FILTER with the new schema. It also proves that the
         // stored form can be loaded: a field named like an option would be read as that option.
         let stored = altered.to_args();
-        let reloaded = Definition::parse(&stored.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        let reloaded = Definition::from_args(&stored);
         reloaded.ok().filter(|reloaded| reloaded.to_args() == stored).ok_or_else(|| {
             Error::invalid("ERR a field cannot have the name of an option of the field before it")
         })
@@ -129,6 +130,21 @@ impl Definition {
             field.write_args(&mut args);
         }
         args
+    }
+
+    /// Parses the result of [`to_args`](Self::to_args).
+    pub(crate) fn from_args(args: &[Vec<u8>]) -> Result<Definition, Error> {
+        Definition::parse(&Vec::from_iter(args.iter().map(Vec::as_slice)))
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        let mut encoded = Vec::new();
+        let args = self.to_args();
+        wire::request::encode::<[u8]>(
+            &Vec::from_iter(args.iter().map(Vec::as_slice)),
+            &mut encoded,
+        );
+        siphasher::sip::SipHasher13::new().hash(&encoded)
     }
 
     /// Returns the name of the index.

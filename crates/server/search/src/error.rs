@@ -37,6 +37,15 @@ pub enum Error {
     /// A schema has two fields with this name.
     #[error("Duplicate field in schema - {0}")]
     DuplicateField(String),
+    /// The cursor has expired, has been closed, or has never existed.
+    #[error("Cursor not found, id: {0}")]
+    UnknownCursor(u64),
+    /// No further cursor can be opened.
+    #[error("ERR There are too many or too large cursors. Close some with FT.CURSOR DEL")]
+    TooManyCursors,
+    /// A shard has sent something else than its [part](crate::cluster) of the reply.
+    #[error("ERR Cannot merge the replies of the shards. Run the same release on all servers")]
+    InvalidPart,
     /// An argument or a value is invalid.
     #[error("{0}")]
     Invalid(String),

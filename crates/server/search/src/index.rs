@@ -6,6 +6,7 @@ mod geo;
 mod info;
 mod numbers;
 mod postings;
+mod slots;
 mod tags;
 mod text;
 mod values;
@@ -16,12 +17,15 @@ use std::sync::Arc;
 use roaring::RoaringBitmap;
 
 pub(crate) use self::attribute::{Attribute, Structure};
+pub(crate) use self::due::DueKey;
 use self::due::DueKeys;
 pub(crate) use self::geo::{Circle, Point};
 use self::info::Failures;
 pub use self::info::Progress;
+pub(crate) use self::info::Statistics;
 pub(crate) use self::numbers::{NumberIndex, NumberRange};
 pub(crate) use self::postings::{Postings, Reader};
+use self::slots::DocumentSlots;
 use self::text::TextIndex;
 use self::values::Contents;
 use crate::column::Column;
@@ -39,9 +43,12 @@ const KEY_OVERHEAD_BYTES: usize = 64;
 /// All maps are B-trees or chunked, so that no change moves a large part of the index.
 pub struct Index {
     definition: Definition,
+    /// Shows whether the shards of a cluster have the same definition.
+    digest: u64,
     pub(crate) ids: BTreeMap<Arc<[u8]>, u32>,
     entries: Column<Option<Entry>>,
     ranks: Column<Rank>,
+    pub(crate) slots: DocumentSlots,
     pub(crate) live: RoaringBitmap,
     /// The IDs of removed documents. Reusing them keeps the columns dense.
     free: RoaringBitmap,
@@ -84,10 +91,12 @@ impl Index {
         Index {
             attributes: attributes.collect(),
             common_prefix_len: common_prefix_len(definition.prefixes()),
+            digest: definition.digest(),
             definition,
             ids: BTreeMap::new(),
             entries: Column::default(),
             ranks: Column::default(),
+            slots: DocumentSlots::default(),
             live: RoaringBitmap::new(),
             free: RoaringBitmap::new(),
             text: TextIndex::default(),
@@ -102,6 +111,11 @@ impl Index {
     /// Returns the definition.
     pub fn definition(&self) -> &Definition {
         &self.definition
+    }
+
+    /// Returns a hash of the definition, which is the same on all servers.
+    pub fn digest(&self) -> u64 {
+        self.digest
     }
 
     /// Adds or replaces a key, and returns the steps spent.
@@ -148,6 +162,10 @@ impl Index {
     /// Returns the key with the earliest `due`, and forgets that `due`.
     pub fn pop_due(&mut self) -> Option<Vec<u8>> {
         self.due.pop()
+    }
+
+    pub(crate) fn due_after(&self, last: Option<&DueKey>) -> Option<&DueKey> {
+        self.due.after(last)
     }
 
     /// Spends about `steps` steps on the vector graphs. Returns whether work remains.
@@ -217,7 +235,7 @@ impl Index {
     }
 
     fn table_bytes(&self) -> usize {
-        let columns = self.entries.footprint() + self.ranks.footprint();
+        let columns = self.entries.footprint() + self.ranks.footprint() + self.slots.footprint();
         columns + self.document_bytes + self.due.footprint()
     }
 
@@ -229,6 +247,7 @@ impl Index {
         let id = self.free.min().unwrap_or(self.ids.len() as u32);
         self.free.remove(id);
         self.live.insert(id);
+        self.slots.insert(id, key);
         self.ids.insert(Arc::clone(key), id);
         id
     }
@@ -236,6 +255,7 @@ impl Index {
     fn unindex(&mut self, key: &[u8]) -> u64 {
         let Some(id) = self.ids.remove(key) else { return 0 };
         self.live.remove(id);
+        self.slots.remove(id);
         self.free.insert(id);
         self.replace(id, None)
     }

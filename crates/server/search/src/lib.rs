@@ -7,6 +7,7 @@
 mod aggregate;
 mod args;
 mod budget;
+pub mod cluster;
 mod column;
 mod definition;
 mod document;
@@ -16,20 +17,24 @@ mod index;
 mod language;
 mod limits;
 mod order;
+mod overlay;
+mod partial;
 mod plan;
 mod query;
 mod request;
 mod results;
 mod search;
 mod source;
+mod tag_values;
 #[cfg(test)]
 mod tests;
 mod value;
 mod words;
 
-pub use aggregate::Cursor;
+pub use aggregate::{Cursor, CursorRequest, Cursors};
 pub use budget::Budget;
 pub use definition::Definition;
 pub use document::{Document, HashFields, KeyType};
 pub use error::Error;
 pub use index::{Index, Progress};
+pub use overlay::{Overlay, View};

@@ -25,7 +25,8 @@ pub(crate) struct Matches<'i> {
     pub(crate) ids: Set<'i>,
     /// The distances that the query gives a name. Those of KNN are last.
     pub(crate) distances: Vec<Distances>,
-    has_nearest: bool,
+    /// The K of KNN.
+    pub(crate) nearest_count: Option<usize>,
     root: Node<'i>,
 }
 
@@ -50,7 +51,7 @@ enum Operation<'i> {
         fields: u128,
     },
     /// Documents with one of the tags.
-    Tags(Vec<&'i RoaringBitmap>),
+    Tags(Vec<Tag<'i>>),
     Range(&'i NumberIndex, NumberRange),
     /// Documents that were found during binding.
     Found(Set<'i>),
@@ -63,6 +64,14 @@ enum Operation<'i> {
 struct Term<'i> {
     postings: &'i Postings,
     weight: f64,
+    /// The number of documents with the term, for its score.
+    document_count: usize,
+}
+
+struct Tag<'i> {
+    ids: &'i RoaringBitmap,
+    /// As in [`Term`].
+    document_count: usize,
 }
 
 impl<'i> Matches<'i> {
@@ -85,6 +94,9 @@ impl<'i> Matches<'i> {
             root = Node { operation: Operation::And(nodes, None), weight: 1.0 };
         }
         let mut ids = Matcher { index, budget }.matches(&root, None)?;
+        if let Some(selected) = request.scope.select(index, &ids, budget)? {
+            ids = Set::Owned(selected);
+        }
         if let Some((count, query)) = &query.nearest {
             let neighbours = nearest::nearest(index, query, *count, &ids, budget)?;
             ids = binder.record_distances(query, neighbours)?;
@@ -93,7 +105,8 @@ impl<'i> Matches<'i> {
                 root.operation = Operation::Found(ids.clone());
             }
         }
-        Ok(Matches { ids, distances: binder.distances, has_nearest: query.nearest.is_some(), root })
+        let nearest_count = query.nearest.as_ref().map(|&(count, _)| count);
+        Ok(Matches { ids, distances: binder.distances, nearest_count, root })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -115,7 +128,7 @@ impl<'i> Matches<'i> {
 
     /// Returns the distances of a KNN query.
     pub(crate) fn nearest(&self) -> Option<&Distances> {
-        self.distances.last().filter(|_| self.has_nearest)
+        self.distances.last().filter(|_| self.nearest_count.is_some())
     }
 }
 

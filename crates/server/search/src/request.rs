@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::args::{self, Args, keyword};
 use crate::error::quoted;
 use crate::language::Language;
+use crate::partial::Scope;
 use crate::plan::Scorer;
 use crate::query::ALL_FIELDS;
 use crate::source::Form;
@@ -28,6 +29,7 @@ pub(crate) struct Request<'a> {
     pub(crate) scorer: Scorer,
     pub(crate) tanh_factor: f64,
     pub(crate) payload: Option<&'a [u8]>,
+    pub(crate) scope: Scope<'a>,
 }
 
 impl<'a> Request<'a> {
@@ -35,6 +37,7 @@ impl<'a> Request<'a> {
     pub(crate) fn begin(
         args: &'a [&'a [u8]],
         definition: &Definition,
+        scope: Scope<'a>,
         budget: &mut Budget,
     ) -> Result<(Request<'a>, Args<'a>), Error> {
         budget.begin_command();
@@ -54,6 +57,7 @@ impl<'a> Request<'a> {
             scorer: Scorer::Bm25Std,
             tanh_factor: 4.0,
             payload: None,
+            scope,
         };
         Ok((request, args))
     }
@@ -91,7 +95,17 @@ impl<'a> Request<'a> {
             "SLOP" if args.accept("-1") => self.slop = None,
             "SLOP" => self.slop = Some(args.count(&option)?.try_into().unwrap_or(u32::MAX)),
             "INORDER" => self.is_in_order = true,
-            "SCORER" => self.scorer = Scorer::parse(args.value(&option)?)?,
+            "SCORER" => {
+                self.scorer = Scorer::parse(args.value(&option)?)?;
+                // Each shard or layer would give its own best match the score 1.
+                let is_normalised = self.scorer == Scorer::Bm25StdNorm;
+                if is_normalised && self.scope.slots.is_some() {
+                    return Err(Error::unsupported("SCORER BM25STD.NORM in a cluster"));
+                } else if is_normalised && self.scope.replaced.is_some() {
+                    // The query waits for the end of the overlay, as a long one does.
+                    return Err(Error::OutOfSteps);
+                }
+            }
             "BM25STD_TANH_FACTOR" => match args.count(&option)? {
                 factor @ 1..=10_000 => self.tanh_factor = factor as f64,
                 _ => return Err(args::out_of_range(&option)),

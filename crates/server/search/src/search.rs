@@ -1,13 +1,16 @@
 //! FT.SEARCH.
 
 mod highlight;
+mod merge;
 mod options;
 mod ranking;
 
 use wire::reply::Reply;
 
+pub(crate) use self::merge::Hits;
 use self::options::{Options, Property};
 use self::ranking::Hit;
+use crate::partial::{Layer, Scope};
 use crate::plan::Matches;
 use crate::request::Request;
 use crate::source::Form;
@@ -23,13 +26,7 @@ impl Index {
         budget: &mut Budget,
         reply: &mut Reply<'_>,
     ) -> Result<(), Error> {
-        let (mut request, mut args) = Request::begin(args, self.definition(), budget)?;
-        let mut options = Options::parse(&mut args, &mut request, self.definition(), budget)?;
-        let matches = Matches::find(self, &request, std::mem::take(&mut options.filters), budget)?;
-        let sort_key = options.sort_key(self.definition(), &matches)?;
-        let returned = options.returned(self.definition(), &matches)?;
-        let search = Search { index: self, request, options, matches, sort_key, returned, budget };
-
+        let search = Search::new(Layer { index: self, scope: Scope::default() }, args, budget)?;
         let hits = search.rank()?;
         let page = hits.get(search.options.offset..).unwrap_or_default();
         results::begin(search.matches.len(), page.len(), search.options.part_count(), reply);
@@ -44,18 +41,32 @@ impl Index {
 }
 
 /// A search whose matches have been found.
-struct Search<'i, 'a> {
-    index: &'i Index,
+struct Search<'a> {
+    index: &'a Index,
     request: Request<'a>,
     options: Options<'a>,
-    matches: Matches<'i>,
+    matches: Matches<'a>,
     sort_key: Option<Property<'a>>,
     /// The properties of RETURN.
     returned: Option<Vec<Property<'a>>>,
     budget: &'a Budget,
 }
 
-impl Search<'_, '_> {
+impl<'a> Search<'a> {
+    fn new(
+        Layer { index, scope }: Layer<'a>,
+        args: &'a [&'a [u8]],
+        budget: &'a mut Budget,
+    ) -> Result<Self, Error> {
+        let definition = index.definition();
+        let (mut request, mut args) = Request::begin(args, definition, scope, budget)?;
+        let mut options = Options::parse(&mut args, &mut request, definition, budget)?;
+        let matches = Matches::find(index, &request, std::mem::take(&mut options.filters), budget)?;
+        let sort_key = options.sort_key(definition, &matches)?;
+        let returned = options.returned(definition, &matches)?;
+        Ok(Search { index, request, options, matches, sort_key, returned, budget })
+    }
+
     fn write_hit(&self, hit: &Hit, reply: &mut Reply<'_>) -> Result<(), Error> {
         self.budget.spend(10)?;
         results::begin_result(self.options.part_count(), reply);

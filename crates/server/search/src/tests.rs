@@ -2,6 +2,7 @@
 
 mod aggregations;
 mod bad_input;
+mod cluster;
 mod definitions;
 mod queries;
 mod replies;

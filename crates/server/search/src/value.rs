@@ -3,13 +3,14 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use wire::reply::Reply;
 
 /// A property's value. A property that a row lacks is `None`, which differs from `Null`.
 ///
 /// `Ord` is the order of sorting and grouping. The operators of expressions convert their operands
 /// instead.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Value {
     Null,
     Number(f64),

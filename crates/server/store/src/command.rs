@@ -147,6 +147,8 @@ pub struct Counters {
     pub denies_patterns: bool,
     /// The memory that a query of an index may take, if the server knows its limit.
     pub max_query_bytes: Option<usize>,
+    /// The reply of an FT command is a shard's part, which covers these slots.
+    pub searched_slots: Option<wire::bus::SlotSet>,
     /// SCAN stops after this slot, and returns the cursor of the next one.
     pub last_scanned_slot: Option<u16>,
     /// `import-mode`: a time that has passed is stored, instead of deleting the key.

@@ -3,17 +3,16 @@
 //! Only their [`Definitions`] are data, which is replicated and saved. Each server derives the
 //! indexes from its keys, and the crate `search` runs the queries.
 
-mod cursors;
 mod definitions;
 mod live;
 mod query;
 
-pub(crate) use definitions::index_name;
-pub use definitions::{DEFINITION_FIELD, Definitions};
+pub use definitions::{DEFINITION_FIELD, Definitions, foreign_index_command};
+pub(crate) use definitions::{FOREIGN_INDEX_TYPES, index_name};
 pub use live::IndexingTurn;
 pub(crate) use live::{LiveIndex, LiveIndexes};
 pub(crate) use query::{
-    BACKGROUND_STEPS, BRIEF_STEPS, FrozenQuery, UNINTERRUPTED_STEPS, run_query,
+    BACKGROUND_STEPS, BRIEF_STEPS, FrozenQuery, QueryRequest, UNINTERRUPTED_STEPS, run_query,
 };
 pub use query::{IndexWait, Rows};
 
@@ -39,8 +38,6 @@ pub(crate) enum IndexError {
     UnknownAlias,
     #[error("Cannot create index on db != 0")]
     OtherDatabase,
-    #[error("ERR Search is not supported in cluster mode. Use a replica set or a single server")]
-    Cluster,
     #[error("NOPERM User does not have the required permissions to query the index")]
     Denied,
     #[error("ERR There can be at most {0} indexes and as many aliases. Drop one first")]
@@ -51,10 +48,6 @@ pub(crate) enum IndexError {
     BuildStopped,
     #[error("Timeout limit was reached")]
     Timeout,
-    #[error("Cursor not found, id: {0}")]
-    UnknownCursor(u64),
-    #[error("ERR There are too many or too large cursors. Close some with FT.CURSOR DEL")]
-    TooManyCursors,
     #[error("ERR syntax error")]
     Syntax,
     #[error(transparent)]

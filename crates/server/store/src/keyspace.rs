@@ -53,6 +53,8 @@ pub struct Keyspace {
     /// Function libraries, which belong to no database.
     pub functions: Functions,
     pub(crate) index_definitions: Definitions,
+    /// The loaded snapshot had search indexes of Redis or Valkey, whose format is not read.
+    pub lacks_foreign_indexes: bool,
     /// What atomic slot migration stores with the data.
     pub migration: MigrationState,
     /// The scripts of a loaded file, until the script cache takes them.
@@ -128,6 +130,7 @@ impl Keyspace {
             databases,
             functions: Functions::default(),
             index_definitions: Definitions::default(),
+            lacks_foreign_indexes: false,
             migration: MigrationState::default(),
             loaded_scripts: Vec::new(),
             hasher,
@@ -204,6 +207,12 @@ impl Keyspace {
     /// Whether a slot is hidden.
     pub fn is_hidden(&self, slot: u16) -> bool {
         matches!(&self.databases[0], Database::Slotted(slots) if slots.counts.hidden.contains(slot))
+    }
+
+    /// Whether any of these slots is hidden.
+    pub fn hides_any(&self, slots: &SlotSet) -> bool {
+        let Database::Slotted(tables) = &self.databases[0] else { return false };
+        !tables.counts.hidden.intersection(slots).is_empty()
     }
 
     /// Hides exactly these slots. Their keys are saved and can be looked up by name, but are not
@@ -480,6 +489,7 @@ impl Keyspace {
         self.index_definitions = sibling.index_definitions;
         self.migration.markers = sibling.migration.markers;
         self.migration.loaded_open_slots = sibling.migration.loaded_open_slots;
+        self.lacks_foreign_indexes = sibling.lacks_foreign_indexes;
         for (db, database) in sibling.databases.into_iter().enumerate() {
             self.clear(db as u32);
             self.databases[db] = database;
@@ -490,6 +500,7 @@ impl Keyspace {
     /// Empties a slot.
     pub fn clear_slot(&mut self, db_slot: DbSlot) {
         self.complete_listing();
+        self.unindex_slot(db_slot);
         self.touch_all(db_slot.db(), Some(db_slot.slot()));
         if let Database::Slotted(slots) = &mut self.databases[db_slot.db() as usize]
             && let Some(table) = slots.changing(db_slot.slot()).take()

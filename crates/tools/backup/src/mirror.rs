@@ -2,6 +2,7 @@
 //! another as it grows.
 
 mod checkpoints;
+mod foreign_indexes;
 mod promote;
 mod replacement;
 mod standby;

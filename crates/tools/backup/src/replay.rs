@@ -13,6 +13,7 @@ use planner::Slots;
 use survey::units;
 use transfer::discard::Proof;
 use transfer::target::Target;
+use wire::command::search::DEFINITIONS_SLOT;
 use wire::command::{CommandId, Group, key_positions, uses};
 use wire::slot::{SLOTS, slot};
 
@@ -29,13 +30,9 @@ pub(super) enum Step<'s> {
     Swap,
     /// A FUNCTION subcommand for all primaries, which may be repeated.
     Function(Vec<&'s [u8]>),
-    /// A change of the search indexes, which may be repeated, on a target that is not a cluster.
+    /// A change of the search indexes, which may be repeated.
     Index,
 }
-
-/// Why a backup with a search index cannot be written to a cluster.
-pub(super) const INDEX_IN_CLUSTER: &str = "the source has a search index, and a cluster cannot \
-    have one. Use a single server or replica set as the target, or only the keys with --match '*'";
 
 pub(super) struct Replay<'r> {
     /// For each slot, the first command that the target lacks.
@@ -145,7 +142,8 @@ impl<'r> Replay<'r> {
             _ if wire::command::get(id).group != Group::Search => {
                 return Err(refusal(entry, "is unknown"));
             }
-            _ if self.is_cluster => return Err(Error::Refused(INDEX_IN_CLUSTER.into())),
+            // The other shards of a cluster only follow the one that owns the definitions.
+            _ if !slots.contains(DEFINITIONS_SLOT) => return Ok(None),
             _ => Step::Index,
         }))
     }
@@ -190,10 +188,9 @@ impl<'r> Replay<'r> {
                     }
                 }
                 Record::Function(text) if self.pattern.is_none() => target.load_library(text),
-                Record::Index(_) if self.pattern.is_none() && self.is_cluster => {
-                    return Err(Error::Refused(INDEX_IN_CLUSTER.into()));
-                }
-                Record::Index(command) if self.pattern.is_none() => {
+                Record::Index(command)
+                    if self.pattern.is_none() && shard.slots.contains(DEFINITIONS_SLOT) =>
+                {
                     target.write(0, b"", command, 1)
                 }
                 _ => Ok(()),
@@ -333,7 +330,7 @@ mod tests {
             ("FUNCTION FLUSH", Some("a"), true, Some("")),
             ("JSON.MSET a $ 1 b $ 2", None, true, Some("JSON.SET a $ 1;JSON.SET b $ 2")),
             ("FT._DROPINDEXIFX books", None, false, Some("index")),
-            ("FT._DROPINDEXIFX books", None, true, None),
+            ("FT._DROPINDEXIFX books", None, true, Some("index")),
             ("FT._DROPINDEXIFX books", Some("*"), true, Some("")),
         ] {
             assert_eq!(replay(line, pattern, is_cluster).as_deref(), expected, "{line}");

@@ -211,6 +211,15 @@ impl Target {
         primary.expect(key, replies)
     }
 
+    /// Sends one encoded request in database 0 to the owner of `key`, and returns its reply.
+    pub fn call(&mut self, key: &[u8], request: &[u8]) -> Result<Value, String> {
+        self.primary(key).select(0)?;
+        self.flush()?;
+        let peer = &mut self.primary(key).peer;
+        peer.send(request)?;
+        peer.receive()
+    }
+
     /// Sends all buffered requests and checks their replies.
     pub fn flush(&mut self) -> Result<(), String> {
         self.primaries.iter_mut().try_for_each(Primary::send)?;

@@ -46,7 +46,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("sentinel", &["wire", "machine", "connector", "session", "authority"]),
-    ("proxy", &["wire", "machine", "connector", "session"]),
+    ("proxy", &["wire", "machine", "connector", "session", "search"]),
     ("tls", &["machine"]),
     ("driver", &["machine", "tls"]),
     ("http-server", &["machine"]),

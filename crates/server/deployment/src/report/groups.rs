@@ -196,6 +196,14 @@ group! {
 }
 
 group! {
+    /// Its search indexes.
+    Search;
+    // UPGRADE(0.4): the digest is optional only because its reports have none.
+    /// A hash of their definitions; `None` if its release has no search.
+    index_digest: Option<String>,
+}
+
+group! {
     /// The shared settings and users, and what proves them current.
     Shared;
     /// The settings that it has applied.

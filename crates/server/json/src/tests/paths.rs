@@ -96,6 +96,7 @@ proptest! {
         if let Ok(path) = Path::parse(text.as_bytes()) {
             let document = document(SHOP);
             prop_assert!(path.select(&document)?.len() <= 1 || !path.is_single());
+            prop_assert!(path.is_single() || !Path::is_surely_single(text.as_bytes()));
         }
     }
 }

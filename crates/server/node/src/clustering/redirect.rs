@@ -12,6 +12,7 @@ use machine::Now;
 use session::Session;
 use std::fmt;
 use store::keyspace::Keyspace;
+use wire::bus::SlotSet;
 use wire::command::{self, Command, CommandId, flag};
 use wire::slot::slot;
 
@@ -143,6 +144,28 @@ impl ClusterState {
             return self.route_open(like, slot, &presence, session, here);
         }
         self.admit(like, slot, session, here.may_write, here.config)
+    }
+
+    /// Routes a request without keys to the primary that has all keys of a slot.
+    pub(crate) fn route_to_slot(
+        &self,
+        spec: &'static Command,
+        slot: u16,
+        session: &Session,
+        here: &RouteContext<'_>,
+    ) -> Result<(), RouteError> {
+        self.admit(spec, slot, session, here.may_write, here.config)?;
+        if self.fast_slots.contains(slot) {
+            Ok(())
+        } else {
+            Err(self.closed_slot(slot, session, here.config))
+        }
+    }
+
+    /// The slots of this primary, unless it has none, or one of them is migrating key by key.
+    pub(crate) fn whole_slots(&self) -> Option<&SlotSet> {
+        (self.fast_slots == self.shard_slots && !self.fast_slots.is_empty())
+            .then_some(&self.fast_slots)
     }
 
     /// Routes a transaction at EXEC: all its keys must be in one slot that this node serves.

@@ -135,7 +135,7 @@ impl Node {
                     field(&format!("errorstat_{word}"), &format!("count={count}"));
                 }
             }
-            "modules" => super::module::section(self.clustering.is_some(), &mut field),
+            "modules" => super::module::section(self.has_search(), &mut field),
             "cluster" => field("cluster_enabled", &u8::from(self.clustering.is_some())),
             "deployment" => {
                 self.deployment_section(now, &mut field);

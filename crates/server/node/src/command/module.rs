@@ -7,14 +7,14 @@ use wire::reply::Reply;
 /// The modules of Redis 8.0 have this version.
 const VERSION: i64 = 80_000;
 
-fn names(is_clustered: bool) -> &'static [&'static str] {
-    if is_clustered { &["ReJSON"] } else { &["ReJSON", "search"] }
+fn names(has_search: bool) -> &'static [&'static str] {
+    if has_search { &["ReJSON", "search"] } else { &["ReJSON"] }
 }
 
 /// MODULE LIST.
-pub(super) fn list(is_clustered: bool, reply: &mut Reply<'_>) {
-    reply.array(names(is_clustered).len());
-    for name in names(is_clustered) {
+pub(super) fn list(has_search: bool, reply: &mut Reply<'_>) {
+    reply.array(names(has_search).len());
+    for name in names(has_search) {
         reply.map(4);
         reply.field("name").bulk(name.as_bytes());
         reply.field("ver").integer(VERSION);
@@ -24,8 +24,8 @@ pub(super) fn list(is_clustered: bool, reply: &mut Reply<'_>) {
 }
 
 /// The section `modules` of INFO.
-pub(super) fn section(is_clustered: bool, field: &mut dyn FnMut(&str, &dyn Display)) {
-    for name in names(is_clustered) {
+pub(super) fn section(has_search: bool, field: &mut dyn FnMut(&str, &dyn Display)) {
+    for name in names(has_search) {
         let text =
             format!("name={name},ver={VERSION},api=1,filters=0,usedby=[],using=[],options=[]");
         field("module", &text);

@@ -16,6 +16,8 @@ use wire::reply::Reply;
 use wire::words::one_line;
 
 const SYNTAX: &str = "ERR syntax error";
+const HAS_DEFINITIONS: &str = "ERR Slot 0 has the definitions of the search indexes, which MIGRATE \
+    cannot move. Use 'holdfast cluster reshard' or CLUSTER MIGRATESLOTS";
 const EXPORT_IN_PROGRESS: &str = "ERR Slot export in progress.";
 const IMPORT_IN_PROGRESS: &str = "ERR Slot import in progress.";
 
@@ -143,6 +145,11 @@ impl Node {
         if !topology.is_mine(slot) && topology.owner(slot).is_some_and(|owner| node_is(owner.id)) {
             // A tool repeats what has happened already.
             return Ok(());
+        }
+        let is_opening = rest.first().is_some_and(|word| word.eq_ignore_ascii_case(b"migrating"));
+        let has_indexes = self.is_member() && !self.data.keyspace.index_definitions().is_empty();
+        if is_opening && slot == wire::command::search::DEFINITIONS_SLOT && has_indexes {
+            return Err(HAS_DEFINITIONS);
         }
         let markers = self.slot_markers.get();
         let is_lost = |job: &Job| {

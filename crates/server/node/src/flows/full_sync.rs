@@ -309,7 +309,10 @@ impl Node {
     /// Starts a snapshot for the waiting replicas. Called between commands, so that the offset
     /// matches the data.
     pub(crate) fn start_sync(&mut self, now: Now, out: &mut Out) {
-        if self.replica_links.waiting().is_empty() || self.files.is_loading() {
+        if self.replica_links.waiting().is_empty()
+            || self.files.is_loading()
+            || self.data.keyspace.lacks_foreign_indexes
+        {
             return;
         }
         self.send_keyless(now, out);

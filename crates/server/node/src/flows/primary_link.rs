@@ -19,7 +19,7 @@ impl Node {
         self.take_handshake_record(out);
     }
 
-    fn link_options(&self) -> LinkOptions {
+    pub(super) fn link_options(&self) -> LinkOptions {
         let (asks, returned) = (self.failover.requests_promotion(), self.role.is_copying());
         let copy = self.member.handshake_report().filter(|_| self.needs_election());
         let options = link_options(&self.config, asks, returned, self.claim(), copy);

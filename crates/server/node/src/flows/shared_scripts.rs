@@ -67,12 +67,13 @@ impl Node {
     }
 
     /// Sends all scripts over a new link to the target of a slot migration, and the function
-    /// libraries whenever they have changed.
+    /// libraries and index definitions whenever they have changed.
     pub(super) fn export_scripts(&mut self) {
         let is_member = self.is_member();
         let sender = self.slot_export.as_mut().and_then(|export| export.sender_mut());
         let Some(sender) = sender.filter(|_| is_member) else { return };
         sender.forward_libraries(&self.data.keyspace.functions);
+        sender.forward_indexes(self.data.keyspace.index_definitions());
         if sender.take_need_for_scripts() {
             for note in self.scripting.notes() {
                 sender.forward_note(&note.to_text());

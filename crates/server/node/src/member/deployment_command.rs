@@ -148,6 +148,10 @@ impl Node {
                 );
             }
             Order::Libraries(update) => self.update_libraries(&update, session, now),
+            Order::Indexes(commands) => match self.copy_index_definitions(&commands, now) {
+                Ok(()) => Ok(()),
+                Err(why) => return Reply::new(cx.buffer, session.protocol).error(&why),
+            },
             Order::ShareLibraries => {
                 self.member.wake_manager();
                 let nonce = self.random.number();

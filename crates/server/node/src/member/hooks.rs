@@ -20,7 +20,7 @@ impl OptionalMember {
             reply_table: _, retirements: _,
             // These store no client's connection.
             profile: _, manager: _, reliance: _, trust_code: _, user_handover: _, proxy_route: _,
-            comparison: _,
+            comparison: _, indexes: _,
         } = member;
         changes.forget(conn);
         libraries.forget(conn);
@@ -43,7 +43,7 @@ impl OptionalMember {
             // Their timeouts are checked whenever the manager polls.
             libraries: _, user_handover: _,
             // These have no timeout.
-            profile: _, reliance: _, witness: _, trust_code: _,
+            profile: _, reliance: _, witness: _, trust_code: _, indexes: _,
         } = self.member.as_deref()?;
         if has_yielded_script {
             return lossless.deadline();

@@ -314,6 +314,7 @@ impl Node {
             return;
         }
         if self.member.mode().is_declared() {
+            self.notice_index_definitions();
             let is_late =
                 self.member.get().changes.deadline().is_some_and(|deadline| deadline <= now.mono);
             if self.member.get().manager.deadline() <= now.mono || is_late {
@@ -378,12 +379,15 @@ impl Node {
             || self.shutdown.departure().is_some()
             || wants_pop_hold;
         let settings = self.shared.get();
+        let definitions = self.data.keyspace.index_definitions();
+        let index_commands = || definitions.commands().map(|(_, command)| command).collect();
         let situation = Situation {
             own,
             cluster,
             others: &others,
             is_isolated,
             has_library_update: self.member.get().libraries.is_pending(),
+            index_commands: self.owns_index_definitions(own).then_some(&index_commands),
             settings,
             is_urgent,
             wants_pop_hold,

@@ -108,6 +108,7 @@ impl Node {
         };
         self.shared.describe(config, &mut report);
         self.member.get().libraries.describe(&self.data.keyspace.functions, &mut report, now.mono);
+        report.search.index_digest = Some(self.member.get().indexes.get().into());
         self.describe_shard(&mut report, now.mono);
         self.describe_cluster(&mut report);
         report

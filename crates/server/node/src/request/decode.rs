@@ -42,6 +42,12 @@ impl Node {
                     out,
                 );
             }
+            if self.primary_link.index_query().owns(&Event::Received { conn, bytes }) {
+                return self
+                    .primary_link
+                    .index_query_mut()
+                    .handle(&Event::Received { conn, bytes }, out);
+            }
             if self.is_export_event(&Event::Received { conn, bytes }) {
                 return self.on_export_event(Event::Received { conn, bytes }, now, out);
             }

@@ -5,11 +5,12 @@ use super::{Call, RequestContext};
 use crate::long_reads::LongRead;
 use crate::node::Node;
 use machine::{Now, Out};
-use session::{Awaited, Session, gate};
+use session::{Awaited, Session};
 use store::command::Cost;
 use store::command::search::{self, Attempt};
 use store::indexes::{IndexWait, IndexingTurn};
 use store::keyspace::DbSlot;
+use wire::command::search::deletes_documents;
 use wire::command::{self, Command, CommandId, Group};
 use wire::reply::Reply;
 
@@ -33,13 +34,22 @@ impl Node {
         call: &Call<'_>,
         cx: &mut RequestContext<'_>,
     ) -> bool {
+        let args = call.request.args;
+        match self.searched_slots(spec, args, session, cx.now) {
+            Ok(slots) => self.data.counters.searched_slots = slots,
+            Err(refusal) => {
+                Reply::new(cx.buffer, session.protocol).error(refusal.text());
+                return true;
+            }
+        }
         self.data.counters.max_query_bytes =
             self.free_memory(cx.out).map(|free| MIN_QUERY_BYTES.max(free / 2) as usize);
         if !self.may_defer_reply(session) {
             return false;
         }
-        let (args, db_slot) = (call.request.args, DbSlot::new(session.db, call.slot));
-        let may_be_long = !self.index_waiters.would_be_overtaken(args[1]);
+        let db_slot = DbSlot::new(session.db, call.slot);
+        let may_be_long =
+            !args.get(1).is_some_and(|name| self.index_waiters.would_be_overtaken(name));
         let (reply, thresholds) =
             (Reply::new(cx.buffer, session.protocol), &self.config.memory.thresholds);
         let mut context = self.data.context(db_slot, cx.now, cx.stamp, thresholds, reply);
@@ -73,10 +83,9 @@ impl Node {
         if data.keyspace.index_definitions().is_empty() {
             return false;
         }
-        let writes = queue.demands & gate::WRITE != 0;
         let mut requests = (0..queue.requests.len()).map(|index| queue.requests.get(index));
-        let wait = requests
-            .find_map(|(spec, args, _)| search::index_wait(&mut data, (spec.id, &args), writes));
+        let wait =
+            requests.find_map(|(spec, args, _)| search::index_wait(&mut data, spec.id, &args));
         let Some(wait) = wait else { return false };
         let exec = command::get(CommandId::Exec);
         let call = self.queued_call(exec, session.db, &[b"EXEC"]);
@@ -147,7 +156,7 @@ impl Node {
             return user.may_read_any_key(spec, args, databases);
         }
         let prefixes = self.data.keyspace.index_definitions().prefixes_reached(spec.id, args);
-        let writes = search::deletes_documents(spec.id, args);
+        let writes = deletes_documents(spec.id, args);
         user.may_use_prefixes((spec, args), databases, &prefixes, writes)
     }
 }

@@ -77,6 +77,9 @@ pub(crate) struct SlotImport {
     db: u32,
     /// The source code of the source's function libraries, if it has sent them.
     libraries: Option<Vec<Vec<u8>>>,
+    /// The commands that define the source's search indexes. It sends nothing if it has none.
+    indexes: Vec<Vec<u8>>,
+    has_new_indexes: bool,
 }
 
 /// The source's connection.
@@ -116,6 +119,8 @@ impl SlotImport {
             heard: now,
             db: 0,
             libraries: None,
+            indexes: Vec::new(),
+            has_new_indexes: false,
         }
     }
 
@@ -129,6 +134,15 @@ impl SlotImport {
 
     pub(crate) fn libraries(&self) -> Option<&[Vec<u8>]> {
         self.libraries.as_deref()
+    }
+
+    pub(crate) fn indexes(&self) -> &[Vec<u8>] {
+        &self.indexes
+    }
+
+    /// The same, if the source has sent them since the last call.
+    pub(crate) fn take_new_indexes(&mut self) -> Option<Vec<Vec<u8>>> {
+        std::mem::take(&mut self.has_new_indexes).then(|| self.indexes.clone())
     }
 
     pub(crate) fn is_complete(&self) -> bool {
@@ -181,6 +195,11 @@ impl SlotImport {
             (stage, [link_command::LIBRARIES, dump]) => {
                 let Ok(texts) = store::rdb::payload::functions(dump) else { return false };
                 self.libraries = Some(texts);
+                stage
+            }
+            (stage, [link_command::INDEXES, commands @ ..]) => {
+                self.indexes = commands.iter().map(|command| command.to_vec()).collect();
+                self.has_new_indexes = true;
                 stage
             }
             (Stage::Copying, [link_command::COPIED]) => Stage::Copied(offset),

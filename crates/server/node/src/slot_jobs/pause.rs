@@ -65,6 +65,11 @@ impl SlotPause {
         self.paused.contains(slot) || self.down.contains(slot)
     }
 
+    /// Whether that holds for any of these slots.
+    pub(crate) fn closes_any(&self, slots: &SlotSet) -> bool {
+        self.is_on && !self.paused.union(&self.down).intersection(slots).is_empty()
+    }
+
     /// Decides about a request; `None` lets it run.
     pub(crate) fn verdict(
         &self,

@@ -6,6 +6,7 @@ use machine::{ConnId, Instant, Out, Span};
 use std::collections::{BTreeSet, VecDeque};
 use store::aof::Encoder;
 use store::functions::{self, Functions};
+use store::indexes::Definitions;
 use store::keyspace::Keyspace;
 use store::rdb::{Encoded, Piece, payload};
 use store::slot_copy::SlotCopy;
@@ -87,6 +88,8 @@ pub(crate) struct Sender {
     needs_scripts: bool,
     /// The function libraries that the target has been sent, if any.
     sent_libraries: Option<functions::Version>,
+    /// The same for the definitions of the search indexes.
+    sent_indexes: Option<Definitions>,
 }
 
 /// The copy.
@@ -109,6 +112,7 @@ impl Sender {
             credit: None,
             needs_scripts: true,
             sent_libraries: None,
+            sent_indexes: None,
         }
     }
 
@@ -270,6 +274,19 @@ impl Sender {
         if !is_current && self.stage < Stage::Ended {
             self.sent_libraries = Some(libraries.version());
             self.push_control(&[link_command::LIBRARIES, &payload::encode_functions(libraries)]);
+        }
+    }
+
+    /// Sends the definitions of the search indexes, unless the target has been sent the same.
+    pub(crate) fn forward_indexes(&mut self, definitions: &Definitions) {
+        let sent = self.sent_indexes.as_ref();
+        let is_current = sent.map_or(definitions.is_empty(), |sent| definitions.is_same(sent));
+        if !is_current && self.stage < Stage::Ended {
+            self.sent_indexes = Some(definitions.clone());
+            let commands = Vec::from_iter(definitions.commands().map(|(_, command)| command));
+            let words =
+                [link_command::INDEXES].into_iter().chain(commands.iter().map(Vec::as_slice));
+            self.push_control(&Vec::from_iter(words));
         }
     }
 

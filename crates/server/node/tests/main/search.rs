@@ -59,6 +59,27 @@ fn a_long_query_sees_one_instant_and_the_next_one_sees_the_writes() {
 }
 
 #[test]
+fn a_brief_query_sees_the_writes_during_a_long_one_without_waiting_for_it() {
+    let mut d = library();
+    d.ask(0, "PEXPIRE book:3 200");
+    let [slow, quick] = [(); 2].map(|()| d.client(0));
+    d.world.run_for(Span::millis(100));
+    d.world.set_job_time(Span::millis(500));
+    say(&slow, SUM);
+    d.world.run_for(Span::millis(200));
+    let newest = "FT.SEARCH books @year:[2,9] NOCONTENT DIALECT 2";
+    let requests = ["HSET book:1 year 5", "DEL book:2", "HSET book:new year 7", newest, COUNT];
+    quick.borrow_mut().outgoing.push_back(requests.map(line).concat());
+    d.world.run_for(Span::millis(100));
+    assert_eq!(replies(&quick)[3..], [":2 book:1 book:new", ":19999"]);
+    assert!(replies(&slow).is_empty());
+    d.world.run_for(Span::secs(1));
+    assert_eq!(replies(&slow), [":1 sum 20000"]);
+    d.world.set_job_time(Span::millis(1));
+    assert_eq!(d.ask(0, SUM), ":1 sum 20009");
+}
+
+#[test]
 fn a_long_query_opens_its_cursor_unless_its_index_is_dropped() {
     let mut d = library();
     let open = "FT.AGGREGATE books * LOAD 1 @year WITHCURSOR COUNT 19999";

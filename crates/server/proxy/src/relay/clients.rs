@@ -7,7 +7,7 @@ mod reply_queue;
 pub(super) mod transaction;
 
 use super::login::LoginId;
-use super::merge::LINE_ENDING;
+use super::merge::{LINE_ENDING, ReplyMerger};
 use super::request::{ClientId, RequestId};
 use crate::resumption::SMALL_REPLY;
 use client::Client;
@@ -22,6 +22,8 @@ pub(crate) struct Clients {
     sessions: Sessions,
     records: Vec<Option<Box<Client>>>,
     batch: ReplyBatch,
+    /// The FT commands that all shards have answered in this event-loop iteration.
+    answered_searches: Vec<(RequestId, Box<ReplyMerger>)>,
 }
 
 /// Holds a client's output buffer while consecutive replies are added to it.
@@ -137,11 +139,21 @@ impl Clients {
         let client = self.records.get_mut(conn.0 as usize).and_then(Option::as_deref_mut);
         let Some(client) = client.filter(|client| client.id == id.client) else { return false };
         client.logs_reads &= reply.len() <= SMALL_REPLY;
-        if let Some(merger) = client.replies.take(id, reply, self.batch.buffer_for(conn, out)) {
-            let job = Job::new(move |_| Box::new(LongReply { id, bytes: merger.merge_long() }));
-            out.offload_job(job.awaited());
+        match client.replies.take(id, reply, self.batch.buffer_for(conn, out)) {
+            None => {}
+            Some(merger) if merger.is_search() => self.answered_searches.push((id, merger)),
+            Some(merger) => {
+                let job = Job::new(move |_| Box::new(LongReply { id, bytes: merger.merge_long() }));
+                out.offload_job(job.awaited());
+            }
         }
         client.waits && client.replies.is_empty()
+    }
+
+    /// Takes an FT command whose parts are complete.
+    #[inline]
+    pub(crate) fn take_answered_search(&mut self) -> Option<(RequestId, Box<ReplyMerger>)> {
+        self.answered_searches.pop()
     }
 
     /// Sends a long reply except for its [`LINE_ENDING`], or gives it to its merger. Returns false

@@ -18,6 +18,8 @@ mod redirect;
 mod replies;
 mod requests;
 mod routing;
+mod search;
+mod search_results;
 mod subscribe;
 mod tracking;
 mod transaction;

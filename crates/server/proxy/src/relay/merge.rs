@@ -41,6 +41,8 @@ pub(crate) enum MergePolicy {
     /// All replies to a transaction of this many commands. If the proxy has answered EXEC itself,
     /// the earlier ones are added.
     Transaction(u32),
+    /// The parts of an FT command. The relay merges them, because it may have to repeat it.
+    Search,
 }
 
 /// The server that a SCAN is currently on.
@@ -70,8 +72,8 @@ pub(crate) type Pieces = Vec<Arc<[u8]>>;
 pub(crate) enum Merged {
     Incomplete,
     Reply(Vec<u8>),
-    /// All parts, for [`ReplyMerger::merge_long`].
-    LongParts,
+    /// All parts, for [`ReplyMerger::merge_long`] or [`ReplyMerger::join_parts`].
+    Parts,
 }
 
 impl ScanPosition {
@@ -121,20 +123,34 @@ impl ReplyMerger {
         }
         *part_reply = reply.to_vec();
         match self.missing {
-            0 if self.long_parts.is_empty() => Merged::Reply(self.reply()),
-            0 => Merged::LongParts,
+            0 if !self.has_long_parts() && !self.is_search() => Merged::Reply(self.reply()),
+            0 => Merged::Parts,
             _ => Merged::Incomplete,
         }
     }
 
     /// Merges long parts. That takes as long as the servers' work, so it is for another thread.
     pub(crate) fn merge_long(mut self) -> Arc<[u8]> {
-        for (part, pieces) in std::mem::take(&mut self.long_parts) {
-            self.parts[part as usize] = pieces.concat();
-        }
+        self.join_parts();
         let reply = self.reply();
         drop(self);
         reply.into()
+    }
+
+    /// Returns all parts, after it has copied each long one into one buffer.
+    pub(crate) fn join_parts(&mut self) -> &[Vec<u8>] {
+        for (part, pieces) in std::mem::take(&mut self.long_parts) {
+            self.parts[part as usize] = pieces.concat();
+        }
+        &self.parts
+    }
+
+    pub(crate) fn has_long_parts(&self) -> bool {
+        !self.long_parts.is_empty()
+    }
+
+    pub(crate) fn is_search(&self) -> bool {
+        self.policy == MergePolicy::Search
     }
 
     fn reply(&self) -> Vec<u8> {
@@ -153,6 +169,7 @@ impl ReplyMerger {
                 super::info::combine(&answers.collect::<Vec<_>>())
             }
             (_, Some(error)) => Some(error.clone()),
+            (MergePolicy::Search, _) => None,
             (MergePolicy::AllSucceed, _) => good.cloned(),
             (MergePolicy::Sum, _) => {
                 self.numbers()?.into_iter().try_fold(0, i64::checked_add).map(integer)

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
 use super::options::Reduce;
@@ -43,7 +44,12 @@ enum Function {
     Sample(usize),
 }
 
+/// The state of each reducer, by the key of the group.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Groups(BTreeMap<Vec<Value>, Vec<State>>);
+
 /// What a reducer knows about one group.
+#[derive(Serialize, Deserialize)]
 enum State {
     Numbers(Summary),
     Distinct(BTreeSet<Value>),
@@ -52,6 +58,7 @@ enum State {
     First(Option<(Option<Value>, Option<Value>)>),
 }
 
+#[derive(Serialize, Deserialize)]
 struct Summary {
     count: f64,
     sum: f64,
@@ -63,13 +70,22 @@ struct Summary {
 }
 
 impl Grouping {
-    /// Returns a row for each group, in the order of the groups' keys.
-    pub(super) fn run(
+    /// Whether [`Groups::merge`] gives the same result as one pass over all rows. It does not if a
+    /// reducer depends on the order of the rows.
+    pub(super) fn is_mergeable(&self) -> bool {
+        let is_ordered = |reducer: &Reducer| {
+            matches!(reducer.function, Function::First(_) | Function::Sample(_))
+        };
+        !self.reducers.iter().any(is_ordered)
+    }
+
+    /// Adds each row to its groups.
+    pub(super) fn reduce(
         &self,
         rows: Rows<'_>,
         seed: [u8; 16],
         budget: &Budget,
-    ) -> Result<Vec<Row>, Error> {
+    ) -> Result<Groups, Error> {
         let hasher = SipHasher13::new_with_key(&seed);
         let mut groups: BTreeMap<Vec<Value>, Vec<State>> = BTreeMap::new();
         for row in rows {
@@ -88,12 +104,17 @@ impl Grouping {
                 }
             }
         }
-        let rows = groups.into_iter().map(|(key, states)| {
+        Ok(Groups(groups))
+    }
+
+    /// Returns a row for each group, in the order of the groups' keys.
+    pub(super) fn finish(&self, groups: Groups) -> Vec<Row> {
+        let rows = groups.0.into_iter().map(|(key, states)| {
             let reduced = self.reducers.iter().zip(states);
             let reduced = reduced.map(|(reducer, state)| reducer.finish(state));
             Row { id: None, values: key.into_iter().chain(reduced).map(Some).collect() }
         });
-        Ok(rows.collect())
+        rows.collect()
     }
 
     /// Returns the groups that a row belongs to. A list puts it into a group for each element.
@@ -123,6 +144,31 @@ impl Grouping {
         }
         budget.release(held);
         Ok(keys)
+    }
+}
+
+impl Groups {
+    /// Adds the groups of another shard.
+    pub(super) fn merge(&mut self, other: Groups, budget: &Budget) -> Result<(), Error> {
+        for (key, others) in other.0 {
+            budget.spend((self.0.len() + 2).ilog2() as usize + others.len())?;
+            let Some(states) = self.0.get_mut(&key) else {
+                self.0.insert(key, others);
+                continue;
+            };
+            for pair in states.iter_mut().zip(others) {
+                match pair {
+                    (State::Numbers(summary), State::Numbers(other)) => summary.merge(&other),
+                    (State::Distinct(seen), State::Distinct(other)) => {
+                        budget.spend(other.len() * (seen.len() + 2).ilog2() as usize)?;
+                        seen.extend(other);
+                    }
+                    (State::Values(numbers, _), State::Values(other, _)) => numbers.extend(other),
+                    _ => return Err(Error::InvalidPart),
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -276,6 +322,20 @@ impl Summary {
             self.mean += deviation / self.count;
             self.squares += deviation * (number - self.mean);
         }
+    }
+
+    /// Adds the numbers of another summary, by the method of Chan, Golub and LeVeque.
+    fn merge(&mut self, other: &Summary) {
+        if other.count == 0.0 {
+            return;
+        }
+        let (count, deviation) = (self.count + other.count, other.mean - self.mean);
+        self.squares += other.squares + deviation * deviation * self.count * other.count / count;
+        self.mean += deviation * other.count / count;
+        self.count = count;
+        self.sum += other.sum;
+        self.min = self.min.min(other.min);
+        self.max = self.max.max(other.max);
     }
 
     fn result(&self, function: Function) -> f64 {

@@ -1,15 +1,19 @@
 //! The keys that must be looked at again when they, or one of their fields, expire.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
 const ENTRY_BYTES: usize = 96;
+
+/// When a key is due, and its name.
+pub(crate) type DueKey = (u64, Arc<[u8]>);
 
 /// Keys by the time at which they are due.
 #[derive(Default)]
 pub(super) struct DueKeys {
     by_key: BTreeMap<Arc<[u8]>, u64>,
-    by_time: BTreeSet<(u64, Arc<[u8]>)>,
+    by_time: BTreeSet<DueKey>,
 }
 
 impl DueKeys {
@@ -32,6 +36,13 @@ impl DueKeys {
 
     pub(super) fn earliest(&self) -> Option<u64> {
         self.by_time.first().map(|(due, _)| *due)
+    }
+
+    /// Returns the key that follows `last` in the order of time, or else the first.
+    pub(super) fn after(&self, last: Option<&DueKey>) -> Option<&DueKey> {
+        self.by_time
+            .range((last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+            .next()
     }
 
     pub(super) fn pop(&mut self) -> Option<Vec<u8>> {

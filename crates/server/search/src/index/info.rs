@@ -1,21 +1,22 @@
-//! FT.INFO and FT.TAGVALS.
+//! FT.INFO.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use vector::Algorithm;
 use wire::reply::{Protocol, Reply};
 
 use super::postings::Position;
 use super::values::Failure;
-use super::{Index, KEY_OVERHEAD_BYTES, Structure};
+use super::{Index, KEY_OVERHEAD_BYTES};
 use crate::definition::{Field, FieldKind};
 use crate::language::{Language, StopWords};
+use crate::partial::Scope;
 use crate::source::Location;
-use crate::{Budget, Error};
 
 /// What FT.INFO reports about an index and the index itself does not know.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Progress {
     /// Whether the existing keys are still being added.
     pub is_indexing: bool,
@@ -25,14 +26,30 @@ pub struct Progress {
     pub cursors: usize,
 }
 
+/// What FT.INFO reports in addition to the definition.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Statistics {
+    progress: Progress,
+    failures: Failures,
+    documents: usize,
+    used_ids: usize,
+    terms: usize,
+    postings: usize,
+    positions: usize,
+    text_bytes: usize,
+    vector_bytes: usize,
+    table_bytes: usize,
+    total_bytes: usize,
+}
+
 /// The documents that could not be indexed.
-#[derive(Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Failures {
     all: FailureCount,
     by_field: BTreeMap<usize, FailureCount>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 struct FailureCount {
     count: usize,
     /// The key and the reason.
@@ -48,6 +65,58 @@ impl Failures {
     }
 }
 
+impl FailureCount {
+    fn add(&mut self, other: FailureCount) {
+        self.count += other.count;
+        self.last = other.last.or(self.last.take());
+    }
+}
+
+impl Statistics {
+    /// Adds those of another shard or layer. The index is as complete as on the slowest shard.
+    pub(crate) fn plus(mut self, other: Statistics) -> Statistics {
+        let progress = &mut self.progress;
+        progress.is_indexing |= other.progress.is_indexing;
+        progress.fraction_indexed = progress.fraction_indexed.min(other.progress.fraction_indexed);
+        self.failures.all.add(other.failures.all);
+        for (field, failures) in other.failures.by_field {
+            self.failures.by_field.entry(field).or_default().add(failures);
+        }
+        self.documents += other.documents;
+        self.used_ids += other.used_ids;
+        self.terms += other.terms;
+        self.postings += other.postings;
+        self.positions += other.positions;
+        self.text_bytes += other.text_bytes;
+        self.vector_bytes += other.vector_bytes;
+        self.table_bytes += other.table_bytes;
+        self.total_bytes += other.total_bytes;
+        self
+    }
+
+    fn sizes(&self) -> [(&'static str, Item); 14] {
+        let megabytes = |bytes: usize| Item::Double(bytes as f64 / f64::from(1 << 20));
+        let average = |sum: usize, count: usize| Item::Double(sum as f64 / count.max(1) as f64);
+        let position_bytes = self.positions * size_of::<Position>();
+        [
+            ("num_docs", Item::Integer(self.documents)),
+            ("max_doc_id", Item::Integer(self.used_ids)),
+            ("num_terms", Item::Integer(self.terms)),
+            ("num_records", Item::Integer(self.postings)),
+            ("inverted_sz_mb", megabytes(self.text_bytes)),
+            ("vector_index_sz_mb", megabytes(self.vector_bytes)),
+            ("offset_vectors_sz_mb", megabytes(position_bytes)),
+            ("doc_table_size_mb", megabytes(self.table_bytes)),
+            ("key_table_size_mb", megabytes(self.documents * KEY_OVERHEAD_BYTES)),
+            ("total_index_memory_sz_mb", megabytes(self.total_bytes)),
+            ("records_per_doc_avg", average(self.postings, self.documents)),
+            ("bytes_per_record_avg", average(self.text_bytes, self.postings)),
+            ("offsets_per_term_avg", average(self.positions, self.postings)),
+            ("offset_bits_per_record_avg", average(position_bytes * 8, self.positions)),
+        ]
+    }
+}
+
 /// A part of the reply of FT.INFO.
 enum Item {
     Name(Vec<u8>),
@@ -58,8 +127,26 @@ enum Item {
 }
 
 impl Index {
-    /// Writes the reply of FT.INFO.
-    pub fn info(&self, progress: Progress, reply: &mut Reply<'_>) {
+    /// Only the documents in `scope` are counted. The sizes include all.
+    pub(crate) fn statistics(&self, progress: Progress, scope: Scope<'_>) -> Statistics {
+        let (words, stems) = (&self.text.words, &self.text.stems);
+        Statistics {
+            progress,
+            failures: self.failures.clone(),
+            documents: scope.count(self),
+            used_ids: self.len() + self.free.len() as usize,
+            terms: words.terms.len() + stems.terms.len(),
+            postings: words.posting_count + stems.posting_count,
+            positions: words.position_count + stems.position_count,
+            text_bytes: self.text.footprint(),
+            vector_bytes: self.vector_indexes().map(vector::Index::footprint).sum(),
+            table_bytes: self.table_bytes(),
+            total_bytes: self.footprint(),
+        }
+    }
+
+    pub(crate) fn write_info(&self, statistics: &Statistics, reply: &mut Reply<'_>) {
+        let Statistics { progress, failures, .. } = statistics;
         let definition = &self.definition;
         let attributes = definition.fields.iter().map(|field| attribute(field, reply.protocol()));
         let mut pairs = vec![
@@ -68,14 +155,14 @@ impl Index {
             ("index_definition", self.definition_info()),
             ("attributes", Item::List(attributes.collect())),
         ];
-        pairs.extend(self.size_info());
+        pairs.extend(statistics.sizes());
         let cursors = vec![
             ("global_idle", Item::Integer(progress.cursors)),
             ("global_total", Item::Integer(progress.cursors)),
             ("index_total", Item::Integer(progress.cursors)),
         ];
         pairs.extend([
-            ("hash_indexing_failures", Item::Integer(self.failures.all.count)),
+            ("hash_indexing_failures", Item::Integer(failures.all.count)),
             ("indexing", Item::Integer(progress.is_indexing.into())),
             ("percent_indexed", Item::Double(progress.fraction_indexed)),
             ("cursor_stats", Item::Map(cursors)),
@@ -83,31 +170,9 @@ impl Index {
         if let StopWords::Listed(words) = &definition.stop_words {
             pairs.push(("stopwords_list", names(words)));
         }
-        pairs.push(("Index Errors", failure_info(&self.failures.all)));
-        pairs.push(("field statistics", self.field_statistics()));
+        pairs.push(("Index Errors", failure_info(&failures.all)));
+        pairs.push(("field statistics", self.field_statistics(failures)));
         Item::Map(pairs).write(reply);
-    }
-
-    /// Writes the reply of FT.TAGVALS: the distinct tags of an attribute.
-    pub fn tag_values(
-        &self,
-        field: &[u8],
-        budget: &mut Budget,
-        reply: &mut Reply<'_>,
-    ) -> Result<(), Error> {
-        budget.begin_command();
-        let (position, _) =
-            self.definition.field(field).ok_or_else(|| Error::invalid("No such field"))?;
-        let Structure::Tags(tags) = &self.attributes[position].structure else {
-            return Err(Error::invalid("Not a tag field"));
-        };
-        budget.spend(tags.documents.len())?;
-        reply.set(tags.documents.len());
-        for tag in tags.documents.keys() {
-            budget.hold(tag.len() + 8)?;
-            reply.bulk(tag);
-        }
-        Ok(())
     }
 
     fn definition_info(&self) -> Item {
@@ -131,36 +196,10 @@ impl Index {
         Item::Map(pairs)
     }
 
-    fn size_info(&self) -> [(&'static str, Item); 14] {
-        let megabytes = |bytes: usize| Item::Double(bytes as f64 / f64::from(1 << 20));
-        let (words, stems) = (&self.text.words, &self.text.stems);
-        let posting_count = words.posting_count + stems.posting_count;
-        let position_count = words.position_count + stems.position_count;
-        let position_bytes = position_count * size_of::<Position>();
-        let average = |sum: usize, count: usize| Item::Double(sum as f64 / count.max(1) as f64);
-        let vector_bytes = self.vector_indexes().map(vector::Index::footprint).sum();
-        [
-            ("num_docs", Item::Integer(self.len())),
-            ("max_doc_id", Item::Integer(self.len() + self.free.len() as usize)),
-            ("num_terms", Item::Integer(words.terms.len() + stems.terms.len())),
-            ("num_records", Item::Integer(posting_count)),
-            ("inverted_sz_mb", megabytes(self.text.footprint())),
-            ("vector_index_sz_mb", megabytes(vector_bytes)),
-            ("offset_vectors_sz_mb", megabytes(position_bytes)),
-            ("doc_table_size_mb", megabytes(self.table_bytes())),
-            ("key_table_size_mb", megabytes(self.len() * KEY_OVERHEAD_BYTES)),
-            ("total_index_memory_sz_mb", megabytes(self.footprint())),
-            ("records_per_doc_avg", average(posting_count, self.len())),
-            ("bytes_per_record_avg", average(self.text.footprint(), posting_count)),
-            ("offsets_per_term_avg", average(position_count, posting_count)),
-            ("offset_bits_per_record_avg", average(position_bytes * 8, position_count)),
-        ]
-    }
-
-    fn field_statistics(&self) -> Item {
+    fn field_statistics(&self, failures: &Failures) -> Item {
         let none = FailureCount::default();
         let fields = self.definition.fields.iter().enumerate().map(|(position, field)| {
-            let failures = self.failures.by_field.get(&position).unwrap_or(&none);
+            let failures = failures.by_field.get(&position).unwrap_or(&none);
             Item::Map(vec![
                 ("identifier", name(&field.location.identifier)),
                 ("attribute", name(&field.name)),

@@ -7,7 +7,7 @@ use vector::Neighbour;
 
 use super::proximity::Proximity;
 use super::sets::{self, Set};
-use super::{Distances, Node, Operation, Term, nearest, pattern};
+use super::{Distances, Node, Operation, Tag, Term, nearest, pattern};
 use crate::definition::FieldKind;
 use crate::error::quoted;
 use crate::index::{Postings, Structure};
@@ -16,6 +16,17 @@ use crate::request::Request;
 use crate::{Budget, Error, Index, limits};
 
 const LOOKUP_STEPS: usize = 20;
+
+/// Selects the words or the stems of an index.
+type Dictionary = fn(&Index) -> &pattern::Terms<Postings>;
+
+fn words(index: &Index) -> &pattern::Terms<Postings> {
+    &index.text.words.terms
+}
+
+fn stems(index: &Index) -> &pattern::Terms<Postings> {
+    &index.text.stems.terms
+}
 
 /// Turns clauses into nodes.
 pub(super) struct Binder<'i, 'r> {
@@ -61,13 +72,13 @@ impl<'i, 'r> Binder<'i, 'r> {
         let found = match condition {
             Condition::All => return Ok(Operation::All),
             Condition::Words { pattern, fields } => {
-                let lists = self.expand(&index.text.words.terms, pattern)?;
-                let terms = lists.into_iter().map(|postings| Term { postings, weight: 1.0 });
+                let lists = self.expand(words(index), pattern)?;
+                let terms = lists.into_iter().map(|found| self.term(words, found, 1.0));
                 return Ok(Operation::Terms { terms: terms.collect(), fields: *fields });
             }
-            Condition::Phrase { words, fields } => {
+            Condition::Phrase { words: phrase, fields } => {
                 let mut nodes = Vec::new();
-                for word in words {
+                for word in phrase {
                     nodes.push(Node {
                         operation: self.word(word, *fields, true, 1.0)?,
                         weight: 1.0,
@@ -82,7 +93,8 @@ impl<'i, 'r> Binder<'i, 'r> {
                 for pattern in patterns {
                     sets.extend(self.expand(&tags.documents, pattern)?);
                 }
-                return Ok(Operation::Tags(sets));
+                let tags = sets.into_iter().map(|found| self.tag(*attribute, found));
+                return Ok(Operation::Tags(tags.collect()));
             }
             Condition::Range { attribute, range }
                 if let Structure::Numbers(numbers) = structure(attribute) =>
@@ -124,26 +136,45 @@ impl<'i, 'r> Binder<'i, 'r> {
         weight: f64,
     ) -> Result<Operation<'i>, Error> {
         self.budget.spend(4 * LOOKUP_STEPS)?;
-        let text = &self.index.text;
-        let term =
-            |postings: Option<&'i Postings>, weight| Some(Term { postings: postings?, weight });
-        let mut terms = Vec::from_iter(term(text.words.terms.get(word), weight));
+        let term = |dictionary: Dictionary, word: &[u8], weight| {
+            Some(self.term(dictionary, (word, dictionary(self.index).get(word)?), weight))
+        };
+        let mut terms = Vec::from_iter(term(words, word, weight));
         let is_stemmed = self.index.definition().text_fields().enumerate().any(|(bit, field)| {
             fields >> bit & 1 == 1 && matches!(field.kind, FieldKind::Text { is_stemmed: true, .. })
         });
         if is_stemmed && !is_verbatim {
             let stem = self.request.language.stem(word);
-            terms.extend(term(text.stems.terms.get(stem.as_deref().unwrap_or(word)), 1.0));
-            terms.extend(stem.and_then(|stem| term(text.words.terms.get(&*stem), 1.0)));
+            terms.extend(term(stems, stem.as_deref().unwrap_or(word), 1.0));
+            terms.extend(stem.and_then(|stem| term(words, &stem, 1.0)));
         }
         Ok(Operation::Terms { terms, fields })
+    }
+
+    fn term(
+        &self,
+        dictionary: Dictionary,
+        (text, postings): (&[u8], &'i Postings),
+        weight: f64,
+    ) -> Term<'i> {
+        let in_base = self.request.scope.base.and_then(|base| dictionary(base).get(text));
+        Term { postings, weight, document_count: in_base.unwrap_or(postings).len() }
+    }
+
+    fn tag(&self, attribute: usize, (text, ids): (&[u8], &'i RoaringBitmap)) -> Tag<'i> {
+        let in_base =
+            match self.request.scope.base.map(|base| &base.attributes[attribute].structure) {
+                Some(Structure::Tags(tags)) => tags.documents.get(text),
+                _ => None,
+            };
+        Tag { ids, document_count: in_base.unwrap_or(ids).len() as usize }
     }
 
     fn expand<T>(
         &mut self,
         terms: &'i pattern::Terms<T>,
         pattern: &Pattern,
-    ) -> Result<Vec<&'i T>, Error> {
+    ) -> Result<Vec<(&'i [u8], &'i T)>, Error> {
         self.budget.spend(LOOKUP_STEPS)?;
         let found = pattern::select(terms, pattern, self.budget)?;
         self.expansion_count += found.len();

@@ -9,7 +9,7 @@ use roaring::{MultiOps, RoaringBitmap};
 
 use super::proximity::Proximity;
 use super::sets::{self, Set};
-use super::{Node, Operation, Term};
+use super::{Node, Operation, Tag, Term};
 use crate::index::{NumberIndex, NumberRange};
 use crate::{Budget, Error, Index};
 
@@ -39,7 +39,7 @@ impl<'i> Matcher<'i, '_> {
             }
             Operation::Terms { terms, fields } => self.terms(terms, *fields, candidates),
             Operation::Tags(tags) => {
-                let restrict = |&tag| self.restrict(Cow::Borrowed(tag), candidates);
+                let restrict = |tag: &Tag<'i>| self.restrict(Cow::Borrowed(tag.ids), candidates);
                 self.union(tags.iter().map(restrict))
             }
             Operation::Range(numbers, range) => self.range(numbers, *range, candidates),
@@ -119,7 +119,7 @@ impl<'i> Matcher<'i, '_> {
             }
             // A set is at hand, whereas postings and ranges must be read.
             Operation::Tags(tags) => {
-                (tags.len(), tags.iter().map(|tag| tag.len() as usize).sum::<usize>() / 2)
+                (tags.len(), tags.iter().map(|tag| tag.ids.len() as usize).sum::<usize>() / 2)
             }
             Operation::Found(set) => (1, set.len() as usize / 2),
             Operation::Range(numbers, range) => {

@@ -11,14 +11,16 @@ use crate::{Budget, Error};
 /// A dictionary of words or tags.
 pub(super) type Terms<T> = BTreeMap<Box<[u8]>, T>;
 
-/// Returns the values of the terms that match, in the order of the terms.
+/// Returns the terms that match and their values, in ascending order.
 pub(super) fn select<'t, T>(
     terms: &'t Terms<T>,
     pattern: &Pattern,
     budget: &Budget,
-) -> Result<Vec<&'t T>, Error> {
+) -> Result<Vec<(&'t [u8], &'t T)>, Error> {
     match pattern {
-        Pattern::Exact(term) => Ok(terms.get(&**term).into_iter().collect()),
+        Pattern::Exact(term) => {
+            Ok(Vec::from_iter(terms.get_key_value(&**term).map(|(term, value)| (&**term, value))))
+        }
         Pattern::Prefix(prefix) => scan(terms, prefix, budget, |_| Ok(true)),
         Pattern::Suffix(suffix) => scan(terms, b"", budget, |term| Ok(term.ends_with(suffix))),
         Pattern::Infix(infix) => {
@@ -46,13 +48,13 @@ fn scan<'t, T>(
     prefix: &[u8],
     budget: &Budget,
     mut accepts: impl FnMut(&[u8]) -> Result<bool, Error>,
-) -> Result<Vec<&'t T>, Error> {
+) -> Result<Vec<(&'t [u8], &'t T)>, Error> {
     let mut found = Vec::new();
     let from_prefix = terms.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded));
     for (term, value) in from_prefix.take_while(|(term, _)| term.starts_with(prefix)) {
         budget.spend(2 + term.len() / 64)?;
         if accepts(term)? {
-            found.push(value);
+            found.push((&**term, value));
         }
     }
     Ok(found)

@@ -101,14 +101,22 @@ struct Scoring<'i, 'r> {
     matcher: Matcher<'i, 'r>,
     request: &'r Request<'r>,
     scorer: Scorer,
+    document_count: usize,
     average_length: f64,
 }
 
 impl<'i, 'r> Scoring<'i, 'r> {
     fn new(index: &'i Index, request: &'r Request<'r>, budget: &'r Budget) -> Self {
-        let average_length = index.total_length as f64 / index.len().max(1) as f64;
+        let base = request.scope.base.filter(|base| !base.is_empty()).unwrap_or(index);
+        let average_length = base.total_length as f64 / base.len().max(1) as f64;
         let matcher = Matcher { index, budget };
-        Scoring { matcher, request, scorer: request.scorer, average_length }
+        Scoring {
+            matcher,
+            request,
+            scorer: request.scorer,
+            document_count: base.len(),
+            average_length,
+        }
     }
 
     /// Returns the final score of each of `ids`, which are the members of `set`.
@@ -161,15 +169,15 @@ impl<'i, 'r> Scoring<'i, 'r> {
                     self.add_term(term, *fields, ids, &mut scores)?;
                 }
             }
-            Operation::Tags(tags) if let [tag] = tags[..] => {
-                self.add_to_all(self.idf(tag.len() as usize), ids, &mut scores)?;
+            Operation::Tags(tags) if let [tag] = &tags[..] => {
+                self.add_to_all(self.idf(tag.document_count), ids, &mut scores)?;
             }
             Operation::Tags(tags) => {
-                for &tag in tags {
-                    self.matcher.budget.spend(2 * sets::steps(tag).min(sets::steps(set)))?;
-                    let tagged = sets::members(&(tag & set), self.matcher.budget)?;
+                for tag in tags {
+                    self.matcher.budget.spend(2 * sets::steps(tag.ids).min(sets::steps(set)))?;
+                    let tagged = sets::members(&(tag.ids & set), self.matcher.budget)?;
                     let mut part = vec![0.0; tagged.len()];
-                    self.add_to_all(self.idf(tag.len() as usize), &tagged, &mut part)?;
+                    self.add_to_all(self.idf(tag.document_count), &tagged, &mut part)?;
                     self.merge(&tagged, &part, ids, &mut scores);
                 }
             }
@@ -232,7 +240,7 @@ impl<'i, 'r> Scoring<'i, 'r> {
     ) -> Result<(), Error> {
         let postings = term.postings;
         self.matcher.budget.spend(5 + postings.len().min(ids.len() * PROBE_COST) / 2)?;
-        let idf = self.idf(postings.len());
+        let idf = self.idf(term.document_count);
         let mut add = |position: usize, frequency| {
             let part = term.weight * self.occurrence(idf, frequency, ids[position]);
             self.add_alternative(&mut scores[position], part);
@@ -272,7 +280,7 @@ impl<'i, 'r> Scoring<'i, 'r> {
 
     /// Returns the inverse document frequency of a term that `count` documents have.
     fn idf(&self, count: usize) -> f64 {
-        let (all, count) = (self.matcher.index.len() as f64, count as f64);
+        let (all, count) = (self.document_count.max(count) as f64, count as f64);
         if self.scorer.is_standard() {
             (1.0 + (all - count + 0.5) / (count + 0.5)).ln()
         } else {

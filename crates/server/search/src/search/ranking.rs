@@ -1,7 +1,7 @@
 //! Puts the matches of a search in order, up to the end of the requested page.
 
 use super::Search;
-use crate::index::Structure;
+use crate::index::{NumberIndex, Structure};
 use crate::order::{self, Top, compare_values};
 use crate::source::Form;
 use crate::value::Value;
@@ -15,28 +15,38 @@ pub(super) struct Hit {
     pub(super) score: f64,
 }
 
-impl Search<'_, '_> {
+impl Search<'_> {
     pub(super) fn rank(&self) -> Result<Vec<Hit>, Error> {
         let Search { index, matches, budget, .. } = self;
         let limit = (self.options.offset + self.options.count).min(matches.len());
         if limit <= self.options.offset {
             return Ok(Vec::new());
         }
-        let ids = if let Some(key) = &self.sort_key {
-            match key.attribute.map(|position| (position, &index.attributes[position].structure)) {
-                Some((position, Structure::Numbers(numbers)))
-                    if index.definition().fields[position].is_indexed =>
-                {
-                    self.by_value(limit, |id| Ok(numbers.first_key(id)), |_| 0)?
-                }
-                _ => self.by_value(limit, |id| self.sort_value(id), Value::footprint)?,
-            }
-        } else if matches.nearest().is_none() && matches.have_equal_scores(index, &self.request) {
+        let ids = if let Some(numbers) = self.sorted_numbers() {
+            self.by_value(limit, |id| Ok(numbers.first_key(id)), |_| 0)?
+        } else if self.sort_key.is_some() {
+            self.by_value(limit, |id| self.sort_value(id), Value::footprint)?
+        } else if self.has_equal_ranks() {
             index.first_by_key(&matches.ids, limit, budget)?
         } else {
             return self.by_score(limit);
         };
         self.with_scores(ids)
+    }
+
+    /// Returns the index of the attribute that SORTBY names, if it has the numbers.
+    pub(super) fn sorted_numbers(&self) -> Option<&NumberIndex> {
+        let position = self.sort_key.as_ref()?.attribute?;
+        let Structure::Numbers(numbers) = &self.index.attributes[position].structure else {
+            return None;
+        };
+        self.index.definition().fields[position].is_indexed.then_some(numbers)
+    }
+
+    /// Returns whether only their keys order the matches, unless there is a SORTBY.
+    pub(super) fn has_equal_ranks(&self) -> bool {
+        self.matches.nearest().is_none()
+            && self.matches.have_equal_scores(self.index, &self.request)
     }
 
     /// Returns the value that SORTBY orders a document by.

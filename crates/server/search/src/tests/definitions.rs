@@ -6,7 +6,7 @@ use crate::Progress;
 fn info(index: &Index, protocol: Protocol) -> String {
     let progress = Progress { is_indexing: false, fraction_indexed: 1.0, cursors: 0 };
     render(protocol, |reply| {
-        index.info(progress, reply);
+        crate::View { index, overlay: None }.info(progress, reply);
         Ok(())
     })
 }
@@ -104,4 +104,35 @@ fn an_unchanged_text_is_not_indexed_again_and_removal_frees_it() {
     let full = index.footprint();
     index.remove(b"k");
     assert!(index.footprint() * 20 < full);
+}
+
+#[test]
+fn the_info_of_valkey_gives_its_definition() {
+    use wire::value::Value;
+    fn parse<'w>(words: &mut impl Iterator<Item = &'w str>) -> Option<Value> {
+        Some(match words.next().filter(|word| *word != "]")? {
+            "[" => Value::Array(std::iter::from_fn(|| parse(words)).collect()),
+            "''" => Value::Simple(Vec::new()),
+            word => word.parse().map_or(Value::Simple(word.into()), Value::Integer),
+        })
+    }
+    let info = "[ index_name idx index_definition [ key_type HASH prefixes [ a: ] default_score 1 \
+        score_field '' ] attributes [ \
+        [ identifier t attribute title user_indexed_memory 9 type TEXT WITH_SUFFIX_TRIE 0 \
+          NO_STEM 1 WEIGHT 2 SORTABLE 1 UNF 1 ] \
+        [ identifier g attribute g type TAG SEPARATOR ; CASESENSITIVE 1 size 3 ] \
+        [ identifier n attribute n type NUMERIC size 3 SORTABLE 0 ] \
+        [ identifier v attribute v type VECTOR index [ capacity 9 dimensions 3 distance_metric IP \
+          size 0 data_type FLOAT32 algorithm [ name HNSW m 8 ef_construction 50 ef_runtime 20 ] \
+        ] ] ] backfill_in_progress 0 stop_words [ the ] language german ]";
+    let info = parse(&mut info.split_whitespace()).unwrap();
+    let expected = define(
+        "PREFIX 1 a: LANGUAGE german STOPWORDS 1 the SCHEMA t AS title TEXT WEIGHT 2 NOSTEM \
+         SORTABLE UNF g TAG SEPARATOR ; CASESENSITIVE n NUMERIC v VECTOR HNSW 12 TYPE FLOAT32 \
+         DIM 3 DISTANCE_METRIC IP M 8 EF_CONSTRUCTION 50 EF_RUNTIME 20",
+    );
+    assert_eq!(
+        Definition::from_info(b"idx", &info).unwrap().to_args(),
+        expected.unwrap().to_args()
+    );
 }

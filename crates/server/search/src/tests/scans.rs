@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use super::*;
 
-const SCHEMA: &str = "ON JSON SCHEMA $.title AS title TEXT NOSTEM $.body AS body TEXT NOSTEM \
+pub(super) const SCHEMA: &str = "ON JSON SCHEMA \
+    $.title AS title TEXT NOSTEM $.body AS body TEXT NOSTEM \
     $.tags AS tags TAG INDEXMISSING $.one AS one NUMERIC $.many AS many NUMERIC \
     $.place AS place GEO $.v AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2";
 const WORDS: [&str; 8] = ["red", "reed", "green", "grey", "blue", "glue", "gold", "old"];
 
 #[derive(Clone, Debug)]
-struct Model {
+pub(super) struct Model {
     title: Vec<&'static str>,
     body: Vec<&'static str>,
     tags: Option<Vec<&'static str>>,
@@ -20,7 +21,7 @@ struct Model {
     vector: [i32; 2],
 }
 
-type Predicate = Box<dyn Fn(&Model) -> bool>;
+pub(super) type Predicate = Box<dyn Fn(&Model) -> bool>;
 
 /// The first words are the most frequent, so that lists of very different lengths meet.
 fn word(random: &mut Random) -> &'static str {
@@ -38,7 +39,7 @@ fn place(random: &mut Random) -> (f64, f64) {
 }
 
 impl Model {
-    fn new(random: &mut Random) -> Model {
+    pub(super) fn new(random: &mut Random) -> Model {
         let mut words = |max| (0..random.below(max)).map(|_| word(random)).collect::<Vec<_>>();
         let (title, body, tags) = (words(3), words(9), words(4));
         Model {
@@ -52,7 +53,7 @@ impl Model {
         }
     }
 
-    fn document(&self) -> Document {
+    pub(super) fn document(&self) -> Document {
         let tags = self.tags.as_ref().map_or(String::new(), |tags| format!(r#""tags":{tags:?},"#));
         let Model { one, many, vector, place: (longitude, latitude), .. } = self;
         let (title, body) = (self.title.join(" "), self.body.join(", "));
@@ -122,7 +123,7 @@ fn leaf(random: &mut Random) -> (String, Predicate) {
     }
 }
 
-fn query(random: &mut Random, depth: usize) -> (String, Predicate) {
+pub(super) fn query(random: &mut Random, depth: usize) -> (String, Predicate) {
     if depth == 0 {
         return leaf(random);
     }
@@ -135,7 +136,7 @@ fn query(random: &mut Random, depth: usize) -> (String, Predicate) {
     }
 }
 
-fn with_origin(query: &str, options: &str) -> Vec<Vec<u8>> {
+pub(super) fn with_origin(query: &str, options: &str) -> Vec<Vec<u8>> {
     [command(query, options), split("DIALECT 2 PARAMS 2 origin"), vec![floats(&[0.0; 2])]].concat()
 }
 

@@ -168,8 +168,7 @@ pub fn estimator(id: CommandId) -> Option<Estimator> {
         Id::Zinterstore => |data, request| Some(scored(data, request, Intersection)?.copied()),
         Id::Zdiffstore => |data, request| Some(scored(data, request, Difference)?.copied()),
         // Only an attempt shows what a query costs: see `search::attempt`.
-        Id::FtSearch | Id::FtAggregate | Id::FtTagvals => |_, _| None,
-        Id::FtDropindex | Id::FtDropindexifx => |_, _| None,
+        _ if command::get(id).group == command::Group::Search => |_, _| None,
         _ => return json_estimator(id),
     })
 }

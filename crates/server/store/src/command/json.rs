@@ -220,8 +220,9 @@ pub(super) fn mget_cost(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> 
 
 /// The estimator of a write. Only a path with several matches can visit the whole document.
 pub(super) fn write_cost(data: &Data<'_>, request: &Request<'_>) -> Option<Cost> {
+    let text = request.args.get(2).filter(|text| !Path::is_surely_single(text))?;
     let document = large_document(data, request.arg(1))?;
-    let path = Path::parse(request.args.get(2)?).ok()?;
+    let path = Path::parse(text).ok()?;
     let cost = Cost { method: Method::FrozenWrite, ..cost_of_visiting(document.footprint()) };
     (!path.is_single()).then_some(cost)
 }

@@ -1,17 +1,19 @@
 //! FT commands: the definitions of indexes, queries and cursors.
 
-use super::args::{is, positive};
 use super::{Context, Data, Handler, Request};
 use crate::frozen_read::FrozenRead;
 use crate::indexes::{
     BACKGROUND_STEPS, BRIEF_STEPS, FrozenQuery, INDEXED_DB, IndexError, IndexWait, LiveIndex,
-    UNINTERRUPTED_STEPS, index_name, run_query,
+    QueryRequest, UNINTERRUPTED_STEPS, index_name, run_query,
 };
-use crate::keyspace::Keyspace;
-use search::Budget;
+use crate::keyspace::{DbSlot, Keyspace};
+use search::cluster::Shard;
+use search::{Budget, CursorRequest, Index};
 use std::sync::Arc;
 use wire::command::CommandId as Id;
+use wire::command::search::deletes_documents;
 use wire::number::parse_u64;
+use wire::slot::slot;
 
 pub(super) const HANDLERS: &[(Id, Handler)] = &[
     (Id::FtCreate, |cx, request| run(Id::FtCreate, cx, request)),
@@ -51,17 +53,31 @@ fn run(id: Id, cx: &mut Context<'_>, request: &Request<'_>) {
         _ => define(id, cx, args),
     });
     if let Err(error) = result {
-        cx.reply.error(&error.to_string());
+        fail(cx, &error);
     }
 }
 
-/// Checks the setup, the database and the user. A cluster's replica only stores the definitions
-/// that a primary of Redis sends.
+fn fail(cx: &mut Context<'_>, error: &IndexError) {
+    let is_unknown = matches!(
+        error,
+        IndexError::Unknown | IndexError::UnknownToDrop | IndexError::UnknownToQuery(_)
+    );
+    match shard(&mut cx.data).filter(|_| is_unknown) {
+        Some(shard) => shard.unknown_index(error.to_string(), &mut cx.reply),
+        None => cx.reply.error(&error.to_string()),
+    }
+}
+
+/// This shard, if the reply is its part.
+fn shard(data: &mut Data<'_>) -> Option<Shard> {
+    let slots = data.counters.searched_slots.clone().filter(|_| !data.is_replicated())?;
+    Some(Shard { slots, random: data.keyspace.random.number() })
+}
+
+/// Checks the database and the user.
 fn check_access(id: Id, data: &Data<'_>, args: &[&[u8]]) -> Result<(), IndexError> {
     if data.is_replicated() || id == Id::FtList {
         Ok(())
-    } else if data.keyspace.is_slotted() {
-        Err(IndexError::Cluster)
     } else if data.db_slot.db() != INDEXED_DB && matches!(id, Id::FtCreate | Id::FtCreateifnx) {
         Err(IndexError::OtherDatabase)
     } else if data.db_slot.db() != INDEXED_DB {
@@ -77,34 +93,68 @@ fn define(id: Id, cx: &mut Context<'_>, args: &[&[u8]]) -> Result<(), IndexError
     match cx.data.keyspace.index_definitions.apply(id, args) {
         Ok(Some(name)) => cx.data.effects.command(1, &[&[name.as_bytes()], &args[1..]].concat()),
         Ok(None) => {}
-        // The snapshot of a Redis primary brings no definitions, and its keys are complete anyway.
-        Err(IndexError::Unknown | IndexError::UnknownForAlias) if cx.data.is_replicated() => {}
+        // A replica of Redis or Valkey reads their definitions apart from the replication stream.
+        Err(
+            IndexError::Unknown
+            | IndexError::UnknownForAlias
+            | IndexError::UnknownToDrop
+            | IndexError::Exists,
+        ) if cx.data.is_replicated() => {}
         Err(error) => return Err(error),
     }
     cx.reply.ok();
     Ok(())
 }
 
-/// Whether a request is an FT.DROPINDEX that also deletes the indexed keys.
-pub fn deletes_documents(id: Id, args: &[&[u8]]) -> bool {
-    matches!(id, Id::FtDropindex | Id::FtDropindexifx) && matches!(args, [_, _, dd] if is(dd, "DD"))
-}
-
 fn drop_index(id: Id, cx: &mut Context<'_>, args: &[&[u8]]) -> Result<(), IndexError> {
+    if let Some(shard) = shard(&mut cx.data) {
+        return delete_in_shard(&shard, cx, args);
+    }
     let (name, data) = (args[1], &mut cx.data);
     // A primary replicates the deletion of each key, so its options do not matter.
     let has_option = args.len() > 2 && !data.is_replicated();
-    if has_option && !deletes_documents(id, args) {
+    if has_option && !(deletes_documents(id, args) && args.len() == 3) {
         return Err(IndexError::Syntax);
     }
-    if has_option && data.keyspace.index_definitions.resolve(name).is_some() {
-        require_current(data, name)?;
-        let index = data.keyspace.with_index(name, |live, _| Arc::clone(live.index()));
-        for key in index.iter().flat_map(|index| index.keys()) {
+    if has_option && let Some(index) = current_index(data, name)? {
+        for key in index.keys() {
             data.delete(data.keyspace.hash(key), key);
         }
     }
     define(id, cx, &args[..2])
+}
+
+/// `FT.DROPINDEX index DD [digest]` from a cluster's proxy, which drops the index afterwards. This
+/// shard's definition may be outdated, so it deletes only if all shards have reported its digest.
+fn delete_in_shard(shard: &Shard, cx: &mut Context<'_>, args: &[&[u8]]) -> Result<(), IndexError> {
+    let digest = match args[3..] {
+        [] => None,
+        [digest] => Some(parse_u64(digest).ok_or(IndexError::Syntax)?),
+        _ => return Err(IndexError::Syntax),
+    };
+    let data = &mut cx.data;
+    let index = current_index(data, args[1])?.ok_or(IndexError::UnknownToDrop)?;
+    let is_confirmed = digest == Some(index.digest());
+    if is_confirmed {
+        for key in index.keys().filter(|key| shard.slots.contains(slot(key))) {
+            data.db_slot = DbSlot::new(INDEXED_DB, slot(key));
+            data.delete(data.keyspace.hash(key), key);
+        }
+    }
+    shard.deletion(&index, is_confirmed, &mut cx.reply);
+    Ok(())
+}
+
+/// Returns `None` if there is no such index.
+fn current_index(data: &mut Data<'_>, name: &[u8]) -> Result<Option<Arc<Index>>, IndexError> {
+    if data.keyspace.index_definitions.resolve(name).is_some() {
+        require_current(data, name)?;
+    }
+    let whole = |live: &mut LiveIndex, _: &Keyspace| match live.view().overlay {
+        None => Ok(Arc::clone(live.index())),
+        Some(_) => Err(IndexError::NotCurrent),
+    };
+    data.keyspace.with_index(name, whole).transpose()
 }
 
 fn list(cx: &mut Context<'_>) {
@@ -118,24 +168,22 @@ fn list(cx: &mut Context<'_>) {
 
 fn info(cx: &mut Context<'_>, name: &[u8]) -> Result<(), IndexError> {
     catch_up(&mut cx.data, name, BRIEF_STEPS);
-    let describe = |live: &mut LiveIndex, _: &Keyspace| {
-        live.index().info(live.progress(), &mut cx.reply);
+    let shard = shard(&mut cx.data);
+    let describe = |live: &mut LiveIndex, keyspace: &Keyspace| match shard {
+        Some(shard) => shard.info(live.view(), live.progress(keyspace), &mut cx.reply),
+        None => live.view().info(live.progress(keyspace), &mut cx.reply),
     };
     cx.data.keyspace.with_index(name, describe).ok_or(IndexError::Unknown)
 }
 
 fn cursor(id: Id, cx: &mut Context<'_>, args: &[&[u8]]) -> Result<(), IndexError> {
-    let (cursor, now) = (parse_u64(args[3]).ok_or(IndexError::Syntax)?, cx.data.now);
-    let count = match args[4..] {
-        [] => None,
-        [option, count] if is(option, "COUNT") => Some(positive(count).ok_or(IndexError::Syntax)?),
-        _ => return Err(IndexError::Syntax),
-    };
+    let (request, now) = (CursorRequest::parse(&args[3..])?, cx.data.now);
     let action = |live: &mut LiveIndex, _: &Keyspace| match id {
-        Id::FtCursorRead => live.cursors.read(cursor, count, now, &mut cx.reply),
-        _ => live.cursors.close(cursor, now).map(|()| cx.reply.ok()),
+        Id::FtCursorRead => live.cursors.read(request, now, &mut cx.reply),
+        _ => live.cursors.close(request.id, now, &mut cx.reply),
     };
-    cx.data.keyspace.with_index(args[2], action).ok_or(IndexError::UnknownCursor(cursor))?
+    let result = cx.data.keyspace.with_index(args[2], action);
+    Ok(result.ok_or(search::Error::UnknownCursor(request.id))??)
 }
 
 /// Returns whether the index is current, or `None` if there is no such index.
@@ -164,10 +212,11 @@ fn budget(data: &Data<'_>, steps: u64) -> Budget {
 
 /// Queries an index that is current.
 fn query(id: Id, cx: &mut Context<'_>, args: &[&[u8]], steps: u64) -> Result<(), IndexError> {
-    let budget = budget(&cx.data, steps);
+    let (budget, shard) = (budget(&cx.data, steps), shard(&mut cx.data));
+    let request = QueryRequest { id, args, shard: shard.as_ref() };
     let (name, keyspace, reply) = (args[1], &mut *cx.data.keyspace, &mut cx.reply);
     let result =
-        keyspace.with_index(name, |live, _| run_query(live.index(), (id, args), budget, reply));
+        keyspace.with_index(name, |live, _| run_query(live.view(), request, budget, reply));
     match result.ok_or_else(|| IndexError::UnknownToQuery(name.into()))?? {
         Some(cursor) => keyspace.open_cursor(name, cursor, cx.data.now, reply),
         None => Ok(()),
@@ -192,24 +241,19 @@ fn needs_index(id: Id, args: &[&[u8]]) -> bool {
 }
 
 /// Updates a request's index briefly, and returns what the request still has to wait for.
-/// `is_exclusive`: its transaction also writes, so the index must be able to change.
-pub fn index_wait(
-    data: &mut Data<'_>,
-    (id, args): (Id, &[&[u8]]),
-    is_exclusive: bool,
-) -> Option<IndexWait> {
+pub fn index_wait(data: &mut Data<'_>, id: Id, args: &[&[u8]]) -> Option<IndexWait> {
     if !needs_index(id, args) || check_access(id, data, args).is_err() {
         return None;
     }
     catch_up(data, args[1], BRIEF_STEPS)?;
-    let wait = IndexWait { index: args[1].into(), is_exclusive };
+    let wait = IndexWait { index: args[1].into(), is_exclusive: deletes_documents(id, args) };
     (!data.keyspace.is_index_ready(&wait)).then_some(wait)
 }
 
 /// Runs an FT command as far as it delays other clients only briefly. Without `may_be_long`, a long
 /// query has to wait for its turn.
 pub fn attempt(id: Id, cx: &mut Context<'_>, args: &[&[u8]], may_be_long: bool) -> Attempt {
-    if let Some(wait) = index_wait(&mut cx.data, (id, args), false) {
+    if let Some(wait) = index_wait(&mut cx.data, id, args) {
         return Attempt::Waits(wait);
     }
     let is_query = needs_index(id, args) && !deletes_documents(id, args);
@@ -219,7 +263,7 @@ pub fn attempt(id: Id, cx: &mut Context<'_>, args: &[&[u8]], may_be_long: bool) 
     match require_current(&mut cx.data, args[1]).and_then(|()| query(id, cx, args, BRIEF_STEPS)) {
         Ok(()) => {}
         Err(IndexError::Timeout) => return freeze(id, cx, args, may_be_long),
-        Err(error) => cx.reply.error(&error.to_string()),
+        Err(error) => fail(cx, &error),
     }
     Attempt::Answered
 }
@@ -227,9 +271,11 @@ pub fn attempt(id: Id, cx: &mut Context<'_>, args: &[&[u8]], may_be_long: bool) 
 /// An index has one long query at a time, so that it can take its changes between them.
 fn freeze(id: Id, cx: &mut Context<'_>, args: &[&[u8]], may_be_long: bool) -> Attempt {
     let (budget, protocol) = (budget(&cx.data, BACKGROUND_STEPS), cx.reply.protocol());
+    let shard = shard(&mut cx.data);
+    let request = QueryRequest { id, args, shard: shard.as_ref() };
     let frozen = cx.data.keyspace.with_index(args[1], |live, _| {
-        let is_free = may_be_long && !live.is_shared();
-        is_free.then(|| FrozenQuery::new(live.index(), (id, args), budget, protocol))
+        let is_free = may_be_long && live.is_free();
+        is_free.then(|| FrozenQuery::new(live.index(), request, budget, protocol))
     });
     match frozen.flatten() {
         Some(query) => Attempt::Long(FrozenRead::of_query(query)),

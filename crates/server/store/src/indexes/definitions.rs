@@ -2,7 +2,7 @@
 
 use super::IndexError;
 use search::Definition;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wire::command::{self, CommandId as Id};
 use wire::value::{self, Value};
@@ -10,8 +10,13 @@ use wire::value::{self, Value};
 /// The AUX field of an RDB file that holds one of [`Definitions::commands`].
 pub const DEFINITION_FIELD: &str = "search-index";
 
+/// The module types in whose auxiliary data Redis and Valkey save their indexes.
+pub(crate) const FOREIGN_INDEX_TYPES: [&str; 2] = ["ft_index0", "Vk-Search"];
+
 /// Each write compares its key with the prefixes of every index.
 const MAX_INDEXES: usize = 4096;
+
+type Words = Vec<Vec<u8>>;
 
 /// Cloning takes constant time.
 #[derive(Clone, Default)]
@@ -43,7 +48,7 @@ impl Definitions {
     }
 
     /// Whether neither has changed since one was cloned from the other.
-    pub(crate) fn is_same(&self, other: &Definitions) -> bool {
+    pub fn is_same(&self, other: &Definitions) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
@@ -70,15 +75,25 @@ impl Definitions {
 
     /// The encoded commands that create all indexes and aliases, each with its name.
     pub fn commands(&self) -> impl Iterator<Item = (&[u8], Vec<u8>)> {
-        let indexes = self.0.indexes.iter().map(|(name, definition)| {
-            let words = [vec![b"FT._CREATEIFNX".to_vec()], definition.to_args()].concat();
-            (&name[..], encode(&words))
-        });
+        let indexes =
+            self.0.indexes.iter().map(|(name, definition)| (&name[..], creation(definition)));
         let aliases = self.0.aliases.iter().map(|(alias, index)| {
             (&alias[..], encode(&[b"FT.ALIASUPDATE".to_vec(), alias.clone(), index.clone()]))
         });
         indexes.chain(aliases)
     }
+}
+
+/// The encoded command that creates an index of Redis or Valkey, from its FT.INFO in RESP2.
+///
+/// # Errors
+/// Why Holdfast cannot have that index.
+pub fn foreign_index_command(name: &[u8], info: &Value) -> Result<Vec<u8>, String> {
+    Ok(creation(&Definition::from_info(name, info).map_err(|error| error.to_string())?))
+}
+
+fn creation(definition: &Definition) -> Vec<u8> {
+    encode(&[vec![b"FT._CREATEIFNX".to_vec()], definition.to_args()].concat())
 }
 
 fn encode(words: &[Vec<u8>]) -> Vec<u8> {
@@ -87,14 +102,46 @@ fn encode(words: &[Vec<u8>]) -> Vec<u8> {
     bytes
 }
 
+fn decode(encoded: &[u8]) -> Result<Words, IndexError> {
+    let Ok(Some((Value::Array(words), _))) = value::decode(encoded) else {
+        return Err(IndexError::Syntax);
+    };
+    Ok(words.iter().filter_map(Value::as_bytes).map(Vec::from).collect())
+}
+
 /// Changing.
 impl Definitions {
+    /// Returns the definitions that consist of these [commands](Definitions::commands), and the
+    /// commands that lead there from the present ones.
+    pub(crate) fn changed_to(
+        &self,
+        commands: &[Vec<u8>],
+    ) -> Result<(Self, Vec<Words>), IndexError> {
+        let wanted = BTreeSet::from_iter(commands);
+        let (mut result, mut changes) = (self.clone(), Vec::new());
+        for (name, _) in self.commands().filter(|(_, command)| !wanted.contains(command)) {
+            let is_index = self.0.indexes.contains_key(name);
+            let removal = if is_index { "FT._DROPINDEXIFX" } else { "FT._ALIASDELIFX" };
+            changes.push(vec![removal.into(), name.into()]);
+        }
+        changes.iter().try_for_each(|words| result.apply_words(words))?;
+        // The drop of an index has also removed its aliases.
+        let kept = BTreeSet::from_iter(result.commands().map(|(_, command)| command));
+        for command in commands.iter().filter(|command| !kept.contains(*command)) {
+            let words = decode(command)?;
+            result.apply_words(&words)?;
+            changes.push(words);
+        }
+        Ok((result, changes))
+    }
+
     /// Applies one of [`Definitions::commands`].
     pub(crate) fn load(&mut self, encoded: &[u8]) -> Result<(), IndexError> {
-        let Ok(Some((Value::Array(words), _))) = value::decode(encoded) else {
-            return Err(IndexError::Syntax);
-        };
-        let args = Vec::from_iter(words.iter().filter_map(Value::as_bytes));
+        self.apply_words(&decode(encoded)?)
+    }
+
+    fn apply_words(&mut self, words: &[Vec<u8>]) -> Result<(), IndexError> {
+        let args = Vec::from_iter(words.iter().map(Vec::as_slice));
         let spec = args.first().and_then(|name| command::lookup(name));
         let spec = spec.filter(|spec| spec.accepts(args.len())).ok_or(IndexError::Syntax)?;
         self.apply(spec.id, &args).map(drop)

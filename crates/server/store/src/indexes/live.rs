@@ -1,9 +1,8 @@
 //! Keeps each index equal to what its definition derives from the keys.
 //!
 //! A change of a key only queues that key. The index takes the new value when the command has
-//! ended, or later if a query is running on another thread.
+//! ended. While a query reads the index on another thread, an overlay takes it instead.
 
-use super::cursors::Cursors;
 use super::{Definitions, INDEXED_DB};
 use crate::hash::HashRef;
 use crate::keyspace::{DbSlot, Keyspace};
@@ -11,9 +10,10 @@ use crate::lazy_free::LazyFreeQueue;
 use crate::random::Random;
 use crate::table::EntryRef;
 use crate::value::Kind;
-use search::{Definition, Document, HashFields, Index, KeyType, Progress};
+use search::{Cursors, Definition, Document, HashFields, Index, KeyType, Overlay, Progress, View};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use wire::slot::SLOTS;
 
 /// What it costs to look up one key or bucket, in the steps of [`search::Budget`].
 const LOOKUP_STEPS: u64 = 10;
@@ -47,17 +47,36 @@ pub(crate) struct LiveIndex {
     index: Arc<Index>,
     /// The keys that have changed, each with the bytes of its old value.
     changed: BTreeMap<Box<[u8]>, usize>,
-    /// The sum of these bytes, which the index may hold until it has taken the changes.
+    /// Present from the first change during a long query until the index has taken all of them.
+    overlay: Option<Overlay>,
+    /// The keys that have gone from `changed` to the overlay, with the same bytes.
+    overlaid: BTreeMap<Box<[u8]>, usize>,
+    /// The sum of the bytes in both maps, which the index may hold until it has taken the changes.
     stale_bytes: usize,
     /// How many keys have been queued since the last [`LiveIndexes::apply_new_changes`].
     new_changes: usize,
     /// The position of the walk that builds the index, until it is complete.
-    walk: Option<u64>,
+    walk: Option<Walk>,
     /// The server is too short of memory for that walk to continue.
     is_memory_short: bool,
     /// The latest time of a query. Keys and fields that expired before it are left out.
     cutoff: u64,
     pub(crate) cursors: Cursors,
+}
+
+/// The next bucket that the building of an index visits.
+#[derive(Clone, Copy, Default)]
+struct Walk {
+    /// Always 0 outside a cluster.
+    slot: u16,
+    position: u64,
+}
+
+impl Walk {
+    fn fraction(self, is_slotted: bool) -> f64 {
+        let tables = if is_slotted { SLOTS } else { 1 };
+        (f64::from(self.slot) + self.position as f64 / u64::MAX as f64) / tables as f64
+    }
 }
 
 impl LiveIndexes {
@@ -139,9 +158,13 @@ impl LiveIndexes {
         for live in self.indexes.values_mut() {
             (live.new_changes, live.is_memory_short) = (0, is_memory_short);
             let is_current = live.catch_up(keyspace, 0, &mut steps);
-            has_work |= live.can_advance();
-            let next_expiry = live.cursors.expire(now, dropped).unwrap_or(u64::MAX);
-            let is_settled = is_current && !live.index.has_work();
+            live.drain_overlay(keyspace, &mut steps);
+            has_work |= live.can_advance() || live.can_drain();
+            for cursor in live.cursors.take_expired(now) {
+                dropped.push_derived(cursor.footprint(), cursor);
+            }
+            let next_expiry = live.cursors.next_expiry().unwrap_or(u64::MAX);
+            let is_settled = is_current && live.overlay.is_none() && !live.index.has_work();
             self.idle_until = self.idle_until.min(if is_settled { next_expiry } else { 0 });
         }
         // Queries do not wait for the graphs of vectors, so these come last.
@@ -174,9 +197,11 @@ impl LiveIndex {
             definition: Arc::clone(definition),
             index: Arc::new(Index::new(Definition::clone(definition), seed.to_le_bytes())),
             changed: BTreeMap::new(),
+            overlay: None,
+            overlaid: BTreeMap::new(),
             stale_bytes: 0,
             new_changes: 0,
-            walk: Some(0),
+            walk: Some(Walk::default()),
             is_memory_short: false,
             cutoff: 0,
             cursors: Cursors::default(),
@@ -187,8 +212,17 @@ impl LiveIndex {
         &self.index
     }
 
-    /// Whether a query is running on another thread.
-    pub(crate) fn is_shared(&self) -> bool {
+    pub(crate) fn view(&self) -> View<'_> {
+        View { index: &self.index, overlay: self.overlay.as_ref() }
+    }
+
+    /// Whether no query is running on another thread, and the index has taken the changes that were
+    /// made during the last one.
+    pub(crate) fn is_free(&self) -> bool {
+        !self.is_shared() && self.overlay.is_none()
+    }
+
+    fn is_shared(&self) -> bool {
         Arc::strong_count(&self.index) > 1
     }
 
@@ -204,23 +238,51 @@ impl LiveIndex {
 
     fn can_advance(&self) -> bool {
         let can_walk = self.walk.is_some() && !self.is_memory_short;
-        !self.is_shared() && (!self.changed.is_empty() || self.has_expired_keys() || can_walk)
+        !self.changed.is_empty() || self.has_expired_keys() || can_walk
     }
 
-    pub(crate) fn progress(&self) -> Progress {
+    fn can_drain(&self) -> bool {
+        self.overlay.is_some() && !self.is_shared()
+    }
+
+    /// Moves keys from the overlay to the index, until `steps` are used up.
+    fn drain_overlay(&mut self, keyspace: &Keyspace, steps: &mut u64) {
+        while *steps > 0 && self.can_drain() {
+            let Some(key) = self.overlaid.keys().next().cloned() else {
+                self.overlay = None;
+                return;
+            };
+            *steps = steps.saturating_sub(self.refresh(&key, keyspace) + LOOKUP_STEPS);
+        }
+    }
+
+    pub(crate) fn progress(&self, keyspace: &Keyspace) -> Progress {
         Progress {
             is_indexing: !self.is_current(),
-            fraction_indexed: self.walk.map_or(1.0, |position| position as f64 / u64::MAX as f64),
+            fraction_indexed: self.walk.map_or(1.0, |walk| walk.fraction(keyspace.is_slotted())),
             cursors: self.cursors.len(),
         }
     }
 
     fn footprint(&self) -> usize {
-        self.index.footprint() + self.cursors.footprint()
+        self.index.footprint()
+            + self.overlay.as_ref().map_or(0, Overlay::footprint)
+            + self.cursors.footprint()
     }
 
     fn has_expired_keys(&self) -> bool {
-        self.index.next_due().is_some_and(|due| due < self.cutoff)
+        let due = match &self.overlay {
+            Some(overlay) => overlay.next_due(&self.index),
+            None => self.index.next_due(),
+        };
+        due.is_some_and(|due| due < self.cutoff)
+    }
+
+    fn pop_due(&mut self) -> Option<Vec<u8>> {
+        match Arc::get_mut(&mut self.index) {
+            Some(index) if self.overlay.is_none() => index.pop_due(),
+            _ => self.overlay.get_or_insert_with(|| Overlay::new(&self.index)).pop_due(&self.index),
+        }
     }
 
     /// Works until the index is current at the time `now`, or `steps` are used up. Returns whether
@@ -231,8 +293,7 @@ impl LiveIndex {
             let spent = if !self.changed.is_empty() {
                 self.apply_change(keyspace)
             } else if self.has_expired_keys() {
-                let key = Arc::get_mut(&mut self.index).and_then(Index::pop_due);
-                key.map_or(0, |key| self.refresh(&key, keyspace))
+                self.pop_due().map_or(0, |key| self.refresh(&key, keyspace))
             } else {
                 self.continue_walk(keyspace)
             };
@@ -241,27 +302,35 @@ impl LiveIndex {
         self.is_current()
     }
 
-    /// Takes one changed key, unless the index is shared. Returns the steps spent.
+    /// Takes one changed key. Returns the steps spent.
     fn apply_change(&mut self, keyspace: &Keyspace) -> u64 {
-        if self.is_shared() {
-            return 0;
-        }
         let Some((key, bytes)) = self.changed.pop_first() else { return 0 };
-        self.stale_bytes -= bytes;
+        if self.is_shared() && !self.overlaid.contains_key(&key) {
+            self.overlaid.insert(key.clone(), bytes);
+        } else {
+            self.stale_bytes -= bytes;
+        }
         self.refresh(&key, keyspace)
     }
 
     /// Indexes the keys of one bucket. Returns the steps spent.
     fn continue_walk(&mut self, keyspace: &Keyspace) -> u64 {
-        let table = keyspace.table(DbSlot::new(INDEXED_DB, 0)).filter(|table| !table.is_empty());
-        let (Some(table), Some(position)) = (table, self.walk.take()) else { return 0 };
-        let mut spent = 0;
-        let next = table.scan(position, |entry| {
-            if self.definition.covers(entry.key()) {
-                spent += self.set(entry.key(), Some(entry));
-            }
+        let Some(Walk { slot, position }) = self.walk else { return 0 };
+        let (db_slot, mut spent) = (DbSlot::new(INDEXED_DB, slot), 0);
+        let table = keyspace.table(db_slot).filter(|table| !table.is_empty());
+        let position = table.map_or(0, |table| {
+            table.scan(position, |entry| {
+                if self.definition.covers(entry.key()) {
+                    spent += self.set(entry.key(), Some(entry));
+                }
+            })
         });
-        self.walk = (next != 0).then_some(next);
+        self.walk = if position != 0 {
+            Some(Walk { slot, position })
+        } else {
+            let slot = slot + keyspace.vacant(db_slot).max(1) as u16;
+            (keyspace.is_slotted() && usize::from(slot) < SLOTS).then_some(Walk { slot, position })
+        };
         spent
     }
 
@@ -272,11 +341,21 @@ impl LiveIndex {
     fn set(&mut self, key: &[u8], entry: Option<EntryRef<'_>>) -> u64 {
         let entry = entry.filter(|entry| self.has_key_type(*entry));
         let document = entry.and_then(|entry| document_of(entry, self.cutoff));
-        let index = Arc::get_mut(&mut self.index).expect("no query shares the index");
-        match document {
-            Some((document, due)) => index.put(key, document, due),
-            None => index.remove(key),
+        let Some(index) = Arc::get_mut(&mut self.index) else {
+            self.overlaid.entry(key.into()).or_default();
+            let overlay = self.overlay.get_or_insert_with(|| Overlay::new(&self.index));
+            return overlay.set(&self.index, key, document);
+        };
+        let mut spent = 0;
+        if let Some((overlay, bytes)) = self.overlay.as_mut().zip(self.overlaid.remove(key)) {
+            self.stale_bytes -= bytes;
+            spent = overlay.release(index, key);
         }
+        spent
+            + match document {
+                Some((document, due)) => index.put(key, document, due),
+                None => index.remove(key),
+            }
     }
 
     fn has_key_type(&self, entry: EntryRef<'_>) -> bool {

@@ -3,7 +3,8 @@
 use super::IndexError;
 use crate::frozen_read::{ReadResult, SplicedReply};
 use crate::keyspace::Keyspace;
-use search::{Budget, Cursor, Index};
+use search::cluster::Shard;
+use search::{Budget, Cursor, Index, View};
 use std::sync::Arc;
 use wire::command::CommandId as Id;
 use wire::reply::{Protocol, Reply};
@@ -18,19 +19,27 @@ pub(crate) const UNINTERRUPTED_STEPS: u64 = 500 * MILLISECOND_STEPS;
 /// What a query may take on another thread.
 pub(crate) const BACKGROUND_STEPS: u64 = 5000 * MILLISECOND_STEPS;
 
-/// Runs FT.SEARCH, FT.AGGREGATE or FT.TAGVALS. It writes the reply, unless it fails or returns the
+/// A request of FT.SEARCH, FT.AGGREGATE or FT.TAGVALS.
+#[derive(Clone, Copy)]
+pub(crate) struct QueryRequest<'a> {
+    pub(crate) id: Id,
+    pub(crate) args: &'a [&'a [u8]],
+    /// Present if the reply is this shard's part.
+    pub(crate) shard: Option<&'a Shard>,
+}
+
+/// Runs a query. It writes the reply, unless it fails or returns the
 /// rows for a cursor.
 pub(crate) fn run_query(
-    index: &Index,
-    (id, args): (Id, &[&[u8]]),
+    view: View<'_>,
+    QueryRequest { id, args, shard }: QueryRequest<'_>,
     mut budget: Budget,
     reply: &mut Reply<'_>,
 ) -> Result<Option<Cursor>, search::Error> {
     let (start, budget) = (reply.position(), &mut budget);
-    let result = match id {
-        Id::FtAggregate => index.aggregate(&args[2..], budget, reply),
-        Id::FtTagvals => index.tag_values(args[2], budget, reply).map(|()| None),
-        _ => index.search(&args[2..], budget, reply).map(|()| None),
+    let result = match shard {
+        Some(shard) => shard.query(view, (id, &args[2..]), budget, reply).map(|()| None),
+        None => view.query((id, &args[2..]), budget, reply),
     };
     result.inspect_err(|_| reply.rewind(start))
 }
@@ -39,7 +48,7 @@ pub(crate) fn run_query(
 pub struct IndexWait {
     /// The name of the index that has to be current.
     pub index: Vec<u8>,
-    /// No query may be running on that index either.
+    /// No long query may be running on that index either, and it must have no overlay.
     pub is_exclusive: bool,
 }
 
@@ -48,6 +57,7 @@ pub(crate) struct FrozenQuery {
     index: Arc<Index>,
     id: Id,
     args: Vec<Vec<u8>>,
+    shard: Option<Shard>,
     budget: Budget,
     protocol: Protocol,
 }
@@ -62,19 +72,20 @@ pub struct Rows {
 impl FrozenQuery {
     pub(crate) fn new(
         index: &Arc<Index>,
-        (id, args): (Id, &[&[u8]]),
+        QueryRequest { id, args, shard }: QueryRequest<'_>,
         budget: Budget,
         protocol: Protocol,
     ) -> Self {
         let args = args.iter().map(|arg| arg.to_vec()).collect();
-        FrozenQuery { index: Arc::clone(index), id, args, budget, protocol }
+        FrozenQuery { index: Arc::clone(index), id, args, shard: shard.cloned(), budget, protocol }
     }
 
     pub(crate) fn run(self) -> ReadResult {
-        let FrozenQuery { index, id, args, budget, protocol } = self;
+        let FrozenQuery { index, id, args, shard, budget, protocol } = self;
         let (args, mut bytes) = (Vec::from_iter(args.iter().map(Vec::as_slice)), Vec::new());
         let mut reply = Reply::new(&mut bytes, protocol);
-        match run_query(&index, (id, &args), budget, &mut reply) {
+        let request = QueryRequest { id, args: &args, shard: shard.as_ref() };
+        match run_query(View { index: &index, overlay: None }, request, budget, &mut reply) {
             Ok(Some(cursor)) => {
                 let index = index.definition().name().into();
                 return ReadResult::Rows(Box::new(Rows { index, cursor, protocol }));

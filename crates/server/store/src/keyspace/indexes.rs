@@ -1,15 +1,14 @@
 //! Connects the [search indexes](crate::indexes) to the keys from which they are derived.
 
-use super::Keyspace;
+use super::{DbSlot, Keyspace};
 use crate::effects::Effects;
 use crate::indexes::{
     Definitions, INDEXED_DB, IndexError, IndexWait, IndexingTurn, LiveIndex, LiveIndexes,
+    foreign_index_command,
 };
 use crate::undo_log::Step;
 use wire::reply::Reply;
-
-/// No cursor is opened while those of all indexes hold this many bytes.
-const MAX_CURSOR_BYTES: usize = 256 << 20;
+use wire::value::Value;
 
 impl Keyspace {
     /// Whether there are indexes, or were until now.
@@ -40,7 +39,7 @@ impl Keyspace {
     /// cannot be completed, and then fails.
     pub fn is_index_ready(&mut self, wait: &IndexWait) -> bool {
         let is_ready = |live: &mut LiveIndex, _: &Keyspace| {
-            live.is_stopped() || live.is_current() && !(wait.is_exclusive && live.is_shared())
+            live.is_stopped() || live.is_current() && (live.is_free() || !wait.is_exclusive)
         };
         self.with_index(&wait.index, is_ready).unwrap_or(true)
     }
@@ -65,6 +64,22 @@ impl Keyspace {
         }
     }
 
+    /// Drops all indexes without any effect, because the whole dataset is being discarded.
+    pub fn clear_index_definitions(&mut self) {
+        (self.index_definitions, self.lacks_foreign_indexes) = Default::default();
+    }
+
+    /// Adds the index that a Redis or Valkey server has described, unless its name is taken.
+    /// Returns the encoded command for that.
+    ///
+    /// # Errors
+    /// Why Holdfast cannot have that index.
+    pub fn add_foreign_index(&mut self, name: &[u8], info: &Value) -> Result<Vec<u8>, String> {
+        let command = foreign_index_command(name, info)?;
+        self.index_definitions.load(&command).map_err(|error| error.to_string())?;
+        Ok(command)
+    }
+
     /// Runs `action` on an index, which has this name or alias.
     pub(crate) fn with_index<T>(
         &mut self,
@@ -82,12 +97,14 @@ impl Keyspace {
         now: u64,
         reply: &mut Reply<'_>,
     ) -> Result<(), IndexError> {
-        if self.snapshot.indexes().map_or(0, LiveIndexes::cursor_bytes) >= MAX_CURSOR_BYTES {
-            return Err(IndexError::TooManyCursors);
+        let bytes = self.snapshot.indexes().map_or(0, LiveIndexes::cursor_bytes);
+        if bytes >= search::Cursors::MAX_TOTAL_BYTES {
+            return Err(search::Error::TooManyCursors.into());
         }
         let random = self.random.number();
-        self.with_index(name, |live, _| live.cursors.open(cursor, (random, now), reply))
-            .ok_or_else(|| IndexError::UnknownToQuery(name.into()))?
+        let opened =
+            self.with_index(name, |live, _| live.cursors.open(cursor, (random, now), reply));
+        Ok(opened.ok_or_else(|| IndexError::UnknownToQuery(name.into()))??)
     }
 
     /// Makes the indexes match their definitions, and runs `action` if there are any.
@@ -96,7 +113,7 @@ impl Keyspace {
         &mut self,
         action: impl FnOnce(&mut LiveIndexes, &Keyspace) -> T,
     ) -> Option<T> {
-        if self.index_definitions.is_empty() || self.is_slotted() {
+        if self.index_definitions.is_empty() {
             self.forget_indexes(INDEXED_DB);
             return None;
         }
@@ -114,6 +131,41 @@ impl Keyspace {
         {
             self.snapshot.dropped().push_derived(indexes.footprint(), indexes);
         }
+    }
+
+    /// Queues the keys of a slot whose table is about to be removed as a whole.
+    pub(super) fn unindex_slot(&mut self, db_slot: DbSlot) {
+        let Some(mut indexes) = self.snapshot.replace_indexes(None) else { return };
+        if let Some(table) = self.table(db_slot).filter(|_| db_slot.db() == INDEXED_DB) {
+            let mut position = 0;
+            loop {
+                position =
+                    table.scan(position, |entry| indexes.on_change(entry.key(), Some(entry)));
+                if position == 0 {
+                    break;
+                }
+            }
+        }
+        self.snapshot.replace_indexes(Some(indexes));
+    }
+
+    /// Makes the definitions those of another shard's [`Definitions::commands`], and records the
+    /// changes. An index whose definition is the same stays as it is.
+    ///
+    /// # Errors
+    /// The error reply for a command that cannot be applied. Nothing has changed then.
+    pub fn copy_index_definitions(
+        &mut self,
+        commands: &[Vec<u8>],
+        effects: &mut Effects,
+    ) -> Result<(), String> {
+        let (copy, changes) =
+            self.index_definitions.changed_to(commands).map_err(|error| error.to_string())?;
+        self.index_definitions = copy;
+        for words in changes {
+            effects.command(1, &Vec::from_iter(words.iter().map(Vec::as_slice)));
+        }
+        Ok(())
     }
 
     /// The definitions of the indexes and their aliases.

@@ -3,7 +3,7 @@
 use super::batch::{Batch, KeyRead, Read};
 use super::reader::Item;
 use crate::access::AccessClock;
-use crate::indexes::{DEFINITION_FIELD, Definitions};
+use crate::indexes::{DEFINITION_FIELD, FOREIGN_INDEX_TYPES};
 use crate::keyspace::{DbSlot, Keyspace, MARKERS_FIELD, OPEN_SLOTS_FIELD, SCRIPT_FIELD};
 use crate::peer_import;
 use crate::table::Hash;
@@ -152,7 +152,7 @@ impl Loader {
             }
             Item::Header { .. } => {
                 keyspace.functions.clear();
-                keyspace.index_definitions = Definitions::default();
+                keyspace.clear_index_definitions();
                 keyspace.migration.markers.clear();
                 keyspace.migration.loaded_open_slots = None;
                 keyspace.loaded_scripts.clear();
@@ -175,6 +175,10 @@ impl Loader {
                     let markers = &mut keyspace.migration.markers;
                     markers.extend([if markers.is_empty() { "" } else { ";" }, &text]);
                 }
+                Ok(())
+            }
+            Item::ModuleAux { module } => {
+                keyspace.lacks_foreign_indexes |= FOREIGN_INDEX_TYPES.contains(&module.as_str());
                 Ok(())
             }
             Item::Function(text) => {

@@ -4,8 +4,11 @@ use crate::support::harness::{Store, value};
 use crate::support::rdb::{ALL, load, save};
 use machine::Rng;
 use store::command::Expired;
+use store::command::search::{Attempt, attempt};
+use store::frozen_read::FrozenRead;
 use store::indexes::IndexingTurn;
 use store::rdb::LoadOptions;
+use wire::command::CommandId;
 
 const HASHES: &str = "FT.CREATE hashes PREFIX 1 k SCHEMA n NUMERIC";
 const DOCUMENTS: &str = "FT.CREATE documents ON JSON PREFIX 1 k SCHEMA $.n AS n NUMERIC";
@@ -42,6 +45,18 @@ fn scan(store: &mut Store, read: &str) -> Vec<String> {
     keys
 }
 
+/// The index cannot change until the result is dropped. Returns `None` if the query has to wait.
+fn begin_long_query(store: &mut Store, index: &str) -> Option<FrozenRead> {
+    let long_expression = vec![b' '; 100_000];
+    let args = [b"FT.AGGREGATE", index.as_bytes(), b"*", b"FILTER", &long_expression];
+    let (mut reply, mut splices) = (Vec::new(), Vec::new());
+    let mut context = store.context(0, &mut reply, &mut splices);
+    let Attempt::Long(query) = attempt(CommandId::FtAggregate, &mut context, &args, true) else {
+        return None;
+    };
+    Some(query)
+}
+
 fn random_write(rng: &mut Rng) -> String {
     let writes = Vec::from_iter(WRITES.split(';'));
     let write = writes[rng.below(writes.len() as u64) as usize];
@@ -57,7 +72,15 @@ fn random_write(rng: &mut Rng) -> String {
 fn a_search_finds_what_a_scan_finds_after_any_change() {
     let (mut store, mut rng, mut found) = (Store::new(false), Rng::new(1), 0);
     store.check_shown(&[(HASHES, "+OK"), (DOCUMENTS, "+OK")]);
+    let (mut long_queries, mut shared_steps) = (Vec::new(), 0);
     for step in 0..20_000 {
+        match rng.below(12) {
+            0 => long_queries.clear(),
+            1 => long_queries.extend(begin_long_query(&mut store, "hashes")),
+            2 => long_queries.extend(begin_long_query(&mut store, "documents")),
+            _ => {}
+        }
+        shared_steps += usize::from(!long_queries.is_empty());
         let is_undone = rng.below(10) == 0;
         store.keyspace.record_undo(is_undone);
         let writes = [(); 2].map(|()| random_write(&mut rng));
@@ -85,7 +108,10 @@ fn a_search_finds_what_a_scan_finds_after_any_change() {
             found += keys.len();
         }
     }
-    assert!(found > 5000, "{found}");
+    assert!(found > 5000 && shared_steps > 2000, "{found} {shared_steps}");
+    long_queries.clear();
+    while maintain(&mut store, 50) {}
+    assert!(begin_long_query(&mut store, "hashes").is_some());
 }
 
 #[test]
@@ -165,7 +191,6 @@ fn mistakes_get_the_errors_that_libraries_expect() {
         ("FT.SEARCH hashes *", "-No such index hashes"),
         ("FT._LIST", "[]"),
     ]);
-    assert!(Store::new(true).show(HASHES).starts_with("-ERR Search is not supported in cluster"));
 }
 
 #[test]
@@ -207,4 +232,46 @@ fn a_shortage_of_memory_stops_the_building_of_an_index_and_large_queries() {
     store.counters.max_query_bytes = Some(1000);
     assert_eq!(store.show("FT.SEARCH hashes * LIMIT 0 1"), "[:100 k0 [n 1]]");
     assert!(store.show("FT.SEARCH hashes * LIMIT 0 100").starts_with("-OOM The query"));
+}
+
+#[test]
+fn an_index_of_a_cluster_node_is_built_from_all_slots_and_loses_a_cleared_one() {
+    let mut store = Store::new(true);
+    for number in 0..500 {
+        store.line(&format!("HSET k{number} n 1"));
+    }
+    // Slot 0 and slot 16383.
+    for line in ["HSET k{3560} n 1", "HSET k{39296} n 1", "HSET k{39296}b n 1", HASHES] {
+        store.line(line);
+    }
+    assert_eq!(store.show("FT.SEARCH hashes * LIMIT 0 0"), "[:503]");
+    store.keyspace.clear_slot(store::keyspace::DbSlot::new(0, 16_383));
+    assert_eq!(store.show("FT.SEARCH hashes * LIMIT 0 0"), "[:501]");
+}
+
+#[test]
+fn definitions_are_copied_without_building_an_unchanged_index_again() {
+    let commands = |store: &Store| {
+        Vec::from_iter(store.keyspace.index_definitions().commands().map(|(_, command)| command))
+    };
+    let [mut source, mut copy] = [(); 2].map(|()| Store::new(true));
+    for line in [HASHES, DOCUMENTS, "FT.ALIASADD kept documents", "FT.ALIASADD moved hashes"] {
+        source.line(line);
+        copy.line(line);
+    }
+    copy.line("FT.CREATE dropped SCHEMA n NUMERIC");
+    copy.line("HSET k1 n 1");
+    copy.line("HSET k2 n 2");
+    let opened = value(&copy.line("FT.AGGREGATE hashes * WITHCURSOR COUNT 1").reply);
+    for line in ["FT.ALTER documents SCHEMA ADD $.m TAG", "FT.ALIASUPDATE moved documents"] {
+        source.line(line);
+    }
+    let wanted = commands(&source);
+    let damaged = [&wanted[..1], &[b"*1\r\n$4\r\nPING\r\n".to_vec()]].concat();
+    assert!(copy.keyspace.copy_index_definitions(&damaged, &mut copy.effects).is_err());
+    assert_eq!((commands(&copy).len(), copy.effects.changes()), (5, 0));
+    copy.keyspace.copy_index_definitions(&wanted, &mut copy.effects).unwrap();
+    assert_eq!(commands(&copy), wanted);
+    let cursor = testkit::client::show(&opened.items()[1]);
+    assert_eq!(copy.show(&format!("FT.CURSOR DEL hashes {}", &cursor[1..])), "+OK");
 }

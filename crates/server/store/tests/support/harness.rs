@@ -161,21 +161,7 @@ impl Store {
             let key = args.get(usize::from(row.first_key)).copied().unwrap_or_default();
             let hash = self.keyspace.hash(key);
             let slot = if self.keyspace.is_slotted() { wire::slot::slot(key) } else { 0 };
-            let mut context = Context {
-                data: Data {
-                    keyspace: &mut self.keyspace,
-                    db_slot: DbSlot::new(self.db, slot),
-                    now: self.now,
-                    access: AccessClock::new(self.now, self.lfu),
-                    expired: self.expired,
-                    effects: &mut self.effects,
-                    counters: &mut self.counters,
-                    thresholds: &self.thresholds,
-                },
-                reply: Reply::new(&mut bytes, self.protocol),
-                splices: &mut splices,
-                block: &mut self.block,
-            };
+            let mut context = self.context(slot, &mut bytes, &mut splices);
             run(&mut context, &Request { args, hash, bodies: &[] });
         } else {
             let name = row.full_name();
@@ -183,6 +169,29 @@ impl Store {
             Reply::new(&mut bytes, Protocol::Resp2).error(&text);
         }
         self.outcome(args, &bytes, &splices)
+    }
+
+    pub(crate) fn context<'c>(
+        &'c mut self,
+        slot: u16,
+        bytes: &'c mut Vec<u8>,
+        splices: &'c mut Vec<Splice>,
+    ) -> Context<'c> {
+        Context {
+            data: Data {
+                keyspace: &mut self.keyspace,
+                db_slot: DbSlot::new(self.db, slot),
+                now: self.now,
+                access: AccessClock::new(self.now, self.lfu),
+                expired: self.expired,
+                effects: &mut self.effects,
+                counters: &mut self.counters,
+                thresholds: &self.thresholds,
+            },
+            reply: Reply::new(bytes, self.protocol),
+            splices,
+            block: &mut self.block,
+        }
     }
 
     pub(crate) fn outcome(&mut self, args: &[&[u8]], bytes: &[u8], splices: &[Splice]) -> Outcome {

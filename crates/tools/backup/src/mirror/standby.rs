@@ -1,8 +1,8 @@
 //! Keeps the target of a mirror up to date. After any error it starts again from the checkpoints.
 
 use super::checkpoints::{self, Checkpoint, Status};
-use super::promote;
 use super::replacement::{Confirmations, Source, TargetData};
+use super::{foreign_indexes, promote};
 use crate::create::Scope;
 use crate::follow::{Follower, note};
 use crate::manifest::Manifest;
@@ -239,6 +239,7 @@ impl<'s> Standby<'s> {
             })?;
         }
         session.target.flush().map_err(Error::Server)?;
+        foreign_indexes::copy(&self.follower.seed, &mut session.target)?;
         session.checkpoint.generation = generation;
         session.commit(end, true)?;
         self.backup = None;

@@ -136,7 +136,11 @@ impl Contents {
             }
             match step {
                 Step::Write { key, raw } => self.add_command(owners, key, raw)?,
-                Step::Swap | Step::Index => self.add_command(owners, b"", entry.raw)?,
+                Step::Swap => self.add_command(owners, b"", entry.raw)?,
+                Step::Index => {
+                    self.has_indexes = true;
+                    self.add_command(owners, b"", entry.raw)?;
+                }
                 Step::Function(_) => self.has_functions = true,
                 Step::Flush { .. } => self.has_flushes = true,
             }

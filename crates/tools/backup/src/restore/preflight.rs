@@ -93,6 +93,9 @@ pub(super) fn accepts_anything(restore: &Restore, target: &Primaries) -> Result<
     Ok(true)
 }
 
+const INDEX_IN_MANUAL_CLUSTER: &str = "the backup has a search index, and a manual cluster cannot \
+    have one. Restore into a deployment, or restore only the keys with --match '*'";
+
 /// Fails unless FLUSHALL and FUNCTION FLUSH would run on all primaries.
 pub(super) fn check_flush(restore: &Restore, target: &Primaries) -> Result<()> {
     for primary in &target.all {
@@ -216,10 +219,12 @@ impl Check<'_> {
             // Without a key, it is an error that needs no permission.
             probe(&mut self.server, &[b"JSON.TYPE"])?;
         }
-        if contents.has_indexes && self.restore.replay.is_cluster {
-            return Err(refusal(&self.server, crate::replay::INDEX_IN_CLUSTER));
-        } else if contents.has_indexes {
+        if contents.has_indexes {
             probe(&mut self.server, &[b"FT._CREATEIFNX"])?;
+            let modules = self.server.query_text(&["INFO", "modules"]).map_err(Error::Server)?;
+            if self.restore.replay.is_cluster && !modules.contains("name=search,") {
+                return Err(refusal(&self.server, INDEX_IN_MANUAL_CLUSTER));
+            }
         }
         if self.deletes_keys() || contents.has_flushes {
             probe(&mut self.server, &[b"SCAN", b"INVALID"])?;

@@ -8,6 +8,7 @@
 //! `--sick-hosts` bounds the time without writes while a disk or a link works badly, and then
 //! damages a file, corrupts a value and takes the memory of a host.
 //! `--exactly-once` replaces primaries behind a proxy whose clients must notice only a delay.
+//! `--search` has clients of search indexes, through failovers and slot migrations.
 
 mod checks;
 mod client;
@@ -20,6 +21,7 @@ mod lost_majority;
 mod mistakes;
 mod plan;
 mod pods;
+mod search;
 mod settings;
 mod sick_host;
 mod subscriber;
@@ -41,6 +43,7 @@ pub(crate) fn run(seed: u64, mode: Mode) -> (String, World, Outcome<RunStats>) {
         Mode::SickHosts => Plan::with_sick_host(seed),
         Mode::ExactlyOnce => Plan::with_failovers(seed),
         Mode::ExactlyOnceCluster => Plan::with_cluster_failovers(seed),
+        Mode::Search => Plan::with_search(seed),
         _ => Plan::new(seed),
     };
     let mut site = Site::new(&plan);

@@ -23,6 +23,7 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --exactly-once   a replica set whose primaries fail behind a proxy that stays up
   --exactly-once-cluster
                    the same for a cluster, also while its slots migrate
+  --search         deployments with search indexes, through failovers and slot migrations
   --lossless       the servers of a run are adopted as a deployment, and checked for
                    linearizability; combines with the options from --outages to --sentinels
   --mixed          different settings per node, reused addresses, restarts on full disks and WAIT;
@@ -54,6 +55,8 @@ pub(crate) enum Mode {
     /// Failovers behind the proxy port of a replica set, or of a cluster.
     ExactlyOnce,
     ExactlyOnceCluster,
+    /// Deployments whose clients define and query search indexes.
+    Search,
     /// Clusters under faults, with pub/sub and caching clients.
     PubSub,
     /// Clusters under faults, with atomic slot migration.
@@ -68,12 +71,13 @@ pub(crate) enum Mode {
 }
 
 /// The option that selects each mode but the default.
-pub(crate) const MODES: [(&str, Mode); 11] = [
+pub(crate) const MODES: [(&str, Mode); 12] = [
     ("--deployments", Mode::Deployments),
     ("--operator", Mode::Operator),
     ("--sick-hosts", Mode::SickHosts),
     ("--exactly-once", Mode::ExactlyOnce),
     ("--exactly-once-cluster", Mode::ExactlyOnceCluster),
+    ("--search", Mode::Search),
     ("--pubsub", Mode::PubSub),
     ("--migrations", Mode::Migrations),
     ("--outages", Mode::Outages),
@@ -145,6 +149,7 @@ impl Options {
             Mode::Outages if mixed => Err("--mixed does not combine with --outages"),
             Mode::Deployments if mixed || lossless => Err("--deployments combines with no mode"),
             Mode::Operator if mixed || lossless => Err("--operator combines with no mode"),
+            Mode::Search if mixed || lossless => Err("--search combines with no mode"),
             Mode::ExactlyOnce | Mode::ExactlyOnceCluster if mixed || lossless => {
                 Err("--exactly-once combines with no mode")
             }

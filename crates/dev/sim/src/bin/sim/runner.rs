@@ -136,6 +136,7 @@ fn run_mode(seed: u64, variant: Variant) -> (String, World, Outcome<RunStats>) {
         Mode::Deployments
         | Mode::Operator
         | Mode::SickHosts
+        | Mode::Search
         | Mode::ExactlyOnce
         | Mode::ExactlyOnceCluster => {
             return declared::run(seed, mode);

@@ -16,6 +16,7 @@ use machine::{ConnId, Level, Now, Out};
 use std::sync::Arc;
 use store::effects::EffectsSummary;
 use wire::bus::SlotSet;
+use wire::command::search::DEFINITIONS_SLOT;
 use wire::command::{self, CommandId, flag};
 use wire::request::{Batch, encode};
 
@@ -331,8 +332,16 @@ impl Node {
         if !self.may(WriteMarker) {
             return;
         }
+        // A new shard indexes the keys as they arrive, so that it can answer queries at once.
+        let indexes = self.slot_import.as_mut().and_then(|import| import.take_new_indexes());
+        if let Some(commands) = indexes.filter(|_| self.own_slots().is_empty()) {
+            self.import_indexes(&commands, out);
+        }
         if let Some(mut import) = self.slot_import.take_if(|import| import.is_granted()) {
             import.detach("+TAKEN", out);
+            if import.job().slots.contains(DEFINITIONS_SLOT) && self.is_member() {
+                self.import_indexes(import.indexes(), out);
+            }
             if let Some(texts) = import.libraries() {
                 self.import_libraries(texts);
             }
@@ -404,6 +413,16 @@ impl Node {
             let changes = differences(own, &LibraryScope::All, texts);
             shared_libraries::apply(changes, own, &mut self.data.effects);
             self.commit(0, &[], &[]);
+        }
+    }
+
+    fn import_indexes(&mut self, commands: &[Vec<u8>], out: &mut Out) {
+        match self.data.keyspace.copy_index_definitions(commands, &mut self.data.effects) {
+            Ok(()) => self.commit(0, &[], &[]),
+            Err(why) => out.log(
+                Level::Warning,
+                format_args!("Cannot take the search indexes of the migration's source: {why}"),
+            ),
         }
     }
 

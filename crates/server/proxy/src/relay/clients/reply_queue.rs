@@ -94,7 +94,7 @@ impl ReplyQueue {
     }
 
     /// Stores a reply, and appends to `to` all replies that can now be sent. Returns a merger that
-    /// has all its parts and some long ones. Its result is then awaited as the reply.
+    /// has all its parts, but no result yet. That result is then awaited as the reply.
     #[inline]
     pub(crate) fn take(
         &mut self,
@@ -112,7 +112,7 @@ impl ReplyQueue {
             Some(PendingReply::Merged(merger)) => match merger.take(request_id.part, reply) {
                 Merged::Incomplete => {}
                 Merged::Reply(whole) => self.answers[index] = PendingReply::Ready(whole),
-                Merged::LongParts => return self.take_merger(index),
+                Merged::Parts => return self.take_merger(index),
             },
             _ => return None,
         }

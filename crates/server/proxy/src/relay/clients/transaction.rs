@@ -67,7 +67,11 @@ impl Transaction {
             CommandId::Asking | CommandId::Readonly | CommandId::Readwrite => true,
             _ => spec.group == Group::Connection || spec.flags.has(flag::PUBSUB),
         };
-        if changes_connection || rules::is_for_all(spec) && backend.shards().len() != 1 {
+        let uses_index = spec.group == Group::Search && backend.deployment().is_some();
+        if changes_connection
+            || uses_index
+            || rules::is_for_all(spec) && backend.shards().len() != 1
+        {
             let name = rules::display_name(spec);
             return Err(format!("ERR {name} is not possible in a transaction through a proxy"));
         }

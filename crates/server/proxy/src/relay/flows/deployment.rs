@@ -72,35 +72,57 @@ impl Relay {
         })
     }
 
-    /// Sends a request that may take long to these shards, over connections that no other request
-    /// uses meanwhile.
+    /// Sends a request that may block for any time.
     fn send_blocking(
         &mut self,
         request: Request<'_>,
-        (policy, writes): (MergePolicy, bool),
+        how: (MergePolicy, bool),
         shards: &[u16],
         cx: &mut Context<'_>,
     ) -> bool {
-        if !cx.client.is_answered() {
-            return false;
-        } else if shards.is_empty() {
-            return self.deferred.defer(&mut self.backends, cx);
-        } else if !self.links.has_files() {
-            return cx.reply_error(TOO_MANY_CLIENTS);
+        if let Some(is_taken) = self.prepare_apart(shards, cx) {
+            return is_taken;
         }
+        cx.client.is_blocked = true;
+        self.send_apart(request.raw, how, shards, cx);
+        true
+    }
+
+    /// Returns `None` if [`Self::send_apart`] may follow, and otherwise whether the request has
+    /// been taken.
+    pub(super) fn prepare_apart(&mut self, shards: &[u16], cx: &mut Context<'_>) -> Option<bool> {
+        if !cx.client.is_answered() {
+            Some(false)
+        } else if shards.is_empty() {
+            Some(self.deferred.defer(&mut self.backends, cx))
+        } else if !self.links.has_files() {
+            Some(cx.reply_error(TOO_MANY_CLIENTS))
+        } else {
+            None
+        }
+    }
+
+    /// Sends a request that may take long to these shards, over connections that no other request
+    /// uses meanwhile.
+    pub(super) fn send_apart(
+        &mut self,
+        request: &[u8],
+        (policy, writes): (MergePolicy, bool),
+        shards: &[u16],
+        cx: &mut Context<'_>,
+    ) {
         let (client, now) = (&mut *cx.client, cx.now.mono);
         if self.links.login(client.login).mode == Mode::Plain {
             client.set_mode(Mode::Proxied, &mut self.links, now);
         }
         let number = client.replies.expect_parts(ReplyMerger::new(policy, shards.len()));
-        (client.waits, client.is_blocked) = (true, true);
+        client.waits = true;
         for (&shard, part) in shards.iter().zip(0..) {
             let recipient = Recipient::Client(RequestId { client: client.id, number, part });
-            let outgoing = OutgoingRequest { shard, writes, request: request.raw };
+            let outgoing = OutgoingRequest { shard, writes, request };
             let pending = PendingRequest::new(recipient, &outgoing, now).blocking();
-            self.send(client.front, client.login, pending, request.raw, now, cx.out);
+            self.send(client.front, client.login, pending, request, now, cx.out);
         }
-        true
     }
 
     /// CLIENT TRACKING. The reply waits until every primary tracks the client's keys.

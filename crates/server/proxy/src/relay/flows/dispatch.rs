@@ -7,7 +7,7 @@ use crate::relay::lanes::Lane;
 use crate::relay::request::{LARGE, OutgoingRequest, PendingRequest, Recipient, Request};
 use session::{admission, gate};
 use std::sync::Arc;
-use wire::command::{self, Command, CommandId};
+use wire::command::{self, Command, CommandId, Group};
 use wire::proxied::INLINE_FIELDSET;
 
 impl Relay {
@@ -133,6 +133,9 @@ impl Relay {
         }
         if gate::is_subscription(spec) {
             return self.subscribe(request, cx);
+        }
+        if spec.group == Group::Search && self.backends[cx.client.front].deployment().is_some() {
+            return self.search(request, cx);
         }
         if let Some(is_taken) = self.deployment_command(request, cx) {
             return is_taken;

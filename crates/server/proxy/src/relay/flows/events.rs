@@ -1,6 +1,7 @@
 //! The entry point: passes each event to its flow or component.
 
 use super::Relay;
+use super::search_results::SearchResult;
 use crate::CloseClients;
 use crate::relay::config::Frontend;
 use crate::relay::links::Link;
@@ -62,9 +63,14 @@ impl Machine for Relay {
             Event::JobDone { ref result, .. } if let Some(reply) = result.downcast_ref() => {
                 self.merged_reply(reply, now, out);
             }
+            Event::JobDone { result, .. } if result.is::<SearchResult>() => {
+                let result = result.downcast().expect("its type has been checked");
+                self.finish_search(*result, now, out);
+            }
             Event::Signal(_) => self.shutdown.on_signal(now),
             Event::Wake => self.wake(now, out),
             Event::TurnEnd { .. } => {
+                self.merge_searches(now, out);
                 self.advance_migrations(now, out);
                 self.advance_tracking(now.mono, out);
                 if self.shutdown.take_pop_hold()
@@ -110,6 +116,7 @@ impl Machine for Relay {
             self.probes.values().filter_map(Probes::deadline).min(),
             self.migrations.deadline(),
             self.trackers.deadline(),
+            self.cursors.deadline(),
             self.shutdown.deadline(),
         ];
         deadlines.into_iter().flatten().min()
@@ -139,6 +146,7 @@ impl Relay {
         self.advance_migrations(now, out);
         self.check_timeouts(now, out);
         self.links.sweep(now.mono, out);
+        self.cursors.expire(now.mono, out);
         for front in self.backends.fronts() {
             self.backends[front].wake(&mut self.links, now.mono, out);
             self.advance_probes(front, now, out);

@@ -27,7 +27,11 @@ impl Relay {
         let Request { spec, args, .. } = request;
         // The clients of a pool have no users.
         let backend = &self.backends[cx.client.front];
-        let check = check_for(spec, args, cx).filter(|_| backend.is_cluster())?;
+        let reads_own_cursor =
+            spec.parent == Some(CommandId::FtCursor) && backend.deployment().is_some();
+        let check =
+            if reads_own_cursor { Some(Check::Verbatim) } else { check_for(spec, args, cx) };
+        let check = check.filter(|_| backend.is_cluster())?;
         if !cx.client.is_answered() {
             return Some(false);
         }

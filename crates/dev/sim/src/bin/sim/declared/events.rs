@@ -44,6 +44,7 @@ pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
             Event::DamagedFile(victim) => site.damage_file(victim)?,
             Event::FailedPrimary(failure) => site.fail_primary(failure)?,
             Event::FailedMigration(failure) => site.fail_during_migration(failure)?,
+            Event::MoveFirstSlots => site.move_first_slots()?,
             Event::CorruptCopy(victim) => site.corrupt_copy(victim)?,
             Event::SmallReplica => site.fail_over_with_small_replica()?,
         }
@@ -51,6 +52,9 @@ pub(super) fn execute(site: &mut Site, plan: &Plan) -> Outcome<Span> {
             site.inject_faults()?;
         }
         longest = longest.max(site.settle(0)?);
+        if plan.has_search {
+            site.await_search()?;
+        }
         if plan.has_operator && plan.shape.is_cluster {
             site.wait_until_lost_nodes_are_forgotten()?;
         }
@@ -74,6 +78,7 @@ impl Site {
             self.sets[0].progress.borrow().check()?;
             self.sets[0].ledger.borrow().check()?;
             self.sets[0].observations.borrow().check()?;
+            self.sets[0].searches.borrow().check()?;
         }
         Ok(())
     }

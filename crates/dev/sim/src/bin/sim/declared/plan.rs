@@ -14,6 +14,7 @@ pub(super) struct Plan {
     /// The nodes of a cluster have proxy ports, as those of a replica set always do.
     pub(super) has_cluster_proxies: bool,
     pub(super) has_subscriber: bool,
+    pub(super) has_search: bool,
     pub(super) shape: Shape,
     /// Servers beyond those that hold data.
     pub(super) spares: usize,
@@ -69,6 +70,8 @@ pub(super) enum Event {
     FailedPrimary(Failure),
     /// The same while a cluster goes from one shard to two, or back.
     FailedMigration(Failure),
+    /// The operator moves the lowest slots to other shards, several times.
+    MoveFirstSlots,
 }
 
 fn draw_shape(is_cluster: bool, rng: &mut SimRng) -> Shape {
@@ -105,6 +108,7 @@ impl Plan {
             has_operator: false,
             has_cluster_proxies: false,
             has_subscriber: false,
+            has_search: false,
             shape,
             spares: usize::from(rng.one_in(3)),
             persistence,
@@ -205,6 +209,31 @@ impl Plan {
             }
         }
         plan
+    }
+
+    /// Half of the seeds have the failovers of a replica set or a cluster. The others reshape a
+    /// cluster under faults.
+    pub(super) fn with_search(seed: u64) -> Self {
+        let plan = match seed % 4 {
+            0 => Plan::with_failovers(seed),
+            2 => Plan::with_cluster_failovers(seed),
+            _ => Plan::with_moving_slots(seed),
+        };
+        Plan { has_search: true, ..plan }
+    }
+
+    fn with_moving_slots(seed: u64) -> Self {
+        let mut rng = SimRng::new(seed ^ 0x0069_6e64_6578);
+        let shape = Shape { is_cluster: true, shards: rng.pick(&[2, 3]), replicas: 1 };
+        let scale = Event::Scale { shape: draw_shape(true, &mut rng), by_restart: false };
+        let last = rng.pick(&[Event::Faults, Event::ReplaceHost(1000), Event::MoveFirstSlots]);
+        let events = [Event::Found, Event::MoveFirstSlots, scale, last];
+        Plan {
+            has_cluster_proxies: true,
+            shape,
+            events: events.map(|event| (event, event == Event::Faults || rng.one_in(2))).into(),
+            ..Plan::new(seed)
+        }
     }
 
     /// How many servers a shape has.

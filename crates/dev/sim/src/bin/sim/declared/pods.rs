@@ -4,6 +4,7 @@ use super::client::{PodClient, Progress};
 use super::exactly_once::{CountingClient, Observations, PROXY_HOST};
 use super::libraries::LibraryClient;
 use super::plan::Plan;
+use super::search::{SearchClient, Searches};
 use super::settings::{Ledger, SettingsClient};
 use super::subscriber::NewsSubscriber;
 use crate::client;
@@ -57,6 +58,7 @@ pub(super) struct Set {
     pub(super) progress: Rc<RefCell<Progress>>,
     pub(super) ledger: Rc<RefCell<Ledger>>,
     pub(super) observations: Rc<RefCell<Observations>>,
+    pub(super) searches: Rc<RefCell<Searches>>,
 }
 
 impl Set {
@@ -182,6 +184,7 @@ impl Site {
                 progress: Rc::default(),
                 ledger: Rc::default(),
                 observations: Rc::default(),
+                searches: Rc::default(),
             }
         };
         // The operator keeps snapshots on further hosts.
@@ -338,7 +341,7 @@ impl Site {
     }
 
     fn start_clients(&mut self, set: usize, number: usize) {
-        let (Set { pods, history, progress, ledger, observations, .. }, world) =
+        let (Set { pods, history, progress, ledger, observations, searches, .. }, world) =
             (&mut self.sets[set], &mut self.world);
         let (pod, is_cluster) = (&mut pods[number], self.plan.shape.is_cluster);
         for port in [PORT].into_iter().chain((!is_cluster).then_some(PROXY_PORT)) {
@@ -369,7 +372,10 @@ impl Site {
                 LibraryClient { ledger, is_given_up, server: number, port: PORT, task: None };
             pod.clients.push(client::start(world, pod.host, client));
         }
-        if set == 0 && (!is_cluster || self.plan.has_cluster_proxies) {
+        if set == 0 && self.plan.has_search && (number == 0 || number == PROXY_HOST) {
+            pod.clients.push(client::start(world, pod.host, SearchClient::new(searches)));
+        }
+        if set == 0 && (!is_cluster || self.plan.has_subscriber) {
             for client in CountingClient::all(observations, number, is_cluster) {
                 pod.clients.push(client::start(world, pod.host, client));
             }
