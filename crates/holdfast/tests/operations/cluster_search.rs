@@ -47,7 +47,7 @@ fn move_first_slots([source, target]: [u16; 2], last: u16) {
 fn a_cluster_replies_as_a_single_server_does() {
     let (cluster, single) = (Deployment::start(4, CLUSTER), Server::start());
     let (mut ours, mut theirs) = (connect(cluster.proxy(3)), single.client());
-    assert_same_replies(&mut ours, &mut theirs, &documents("doc:", 3000));
+    assert_same_replies(&mut ours, &mut theirs, documents("doc:", 3000));
     let commands = [
         "FT.SEARCH docs *",
         "FT.INFO docs",
@@ -70,14 +70,14 @@ fn a_cluster_replies_as_a_single_server_does() {
         "DBSIZE",
         "FT._LIST",
     ];
-    assert_same_replies(&mut ours, &mut theirs, &commands);
+    assert_same_replies(&mut ours, &mut theirs, commands);
     for client in [&mut ours, &mut theirs] {
         client.line("HELLO 3");
         client.lines(&documents("doc:", 100));
     }
-    assert_same_replies(&mut ours, &mut theirs, &commands);
+    assert_same_replies(&mut ours, &mut theirs, commands);
     let flushed = [CREATE, "HSET doc:1 n 1", "FLUSHALL", COUNT, CREATE, "HSET doc:2 n 2", COUNT];
-    assert_same_replies(&mut ours, &mut theirs, &flushed);
+    assert_same_replies(&mut ours, &mut theirs, flushed);
     assert!(ours.line("FT.INFO docs").contains("num_docs: :1"));
     assert!(ours.line("MODULE LIST").contains("search"));
 }
@@ -116,10 +116,39 @@ fn no_client_gets_the_result_of_one_shard() {
     let script = "return redis.call('FT.SEARCH', 'docs', '*')";
     assert!(proxy.call(&["EVAL", script, "0"]).contains("a transaction or script cannot use it"));
     assert!(proxy.lines(&["MULTI", COUNT, "EXEC"])[1].contains("not possible in a transaction"));
-    let id = connect(other).line("CLUSTER MYID");
-    assert!(
-        connect(owner).line(&format!("CLUSTER SETSLOT 0 MIGRATING {id}")).contains("MIGRATESLOTS")
-    );
+    for (port, step, peer) in [(other, "IMPORTING", owner), (owner, "MIGRATING", other)] {
+        let line = format!("CLUSTER SETSLOT 0 {step} {}", connect(peer).line("CLUSTER MYID"));
+        assert!(connect(port).line(&line).contains("MIGRATESLOTS"), "{step}");
+    }
+}
+
+#[test]
+fn a_waiting_query_does_not_run_once_its_client_has_left() {
+    let cluster = Deployment::start(4, CLUSTER);
+    abandon_queries(cluster.proxy(0), primaries(&cluster)[0]);
+    let set = Deployment::start(3, "");
+    let primary = set.servers[set.primary()].port;
+    abandon_queries(primary, primary);
+}
+
+fn abandon_queries(port: u16, shard: u16) {
+    let mut proxy = connect(port);
+    proxy.ok(CREATE);
+    proxy.lines(&documents("doc:", 4000));
+    let steps = "APPLY upper(lower(@text)) AS text ".repeat(100);
+    let long = format!("FT.AGGREGATE docs * LOAD 1 @text {steps}GROUPBY 0 REDUCE COUNT 0 AS n");
+    let mut shard = connect(shard);
+    let (connections, queries) = (shard.number("connected_clients"), 30);
+    let mut clients = Vec::from_iter((0..queries).map(|_| connect(port)));
+    for client in &mut clients {
+        client.send(&requests([long.as_str()]));
+    }
+    wait_until("most queries have reached the shard", || {
+        shard.number("connected_clients") > connections + queries / 2
+    });
+    drop(clients);
+    assert!(proxy.line(&long).contains("n 4000"));
+    assert!(shard.number("long_reads") < queries / 2);
 }
 
 #[test]

@@ -46,19 +46,8 @@ pub(crate) enum IndexError {
     NotCurrent,
     #[error("OOM The server lacks the memory to build this index. Delete keys, or drop an index")]
     BuildStopped,
-    #[error("Timeout limit was reached")]
-    Timeout,
     #[error("ERR syntax error")]
     Syntax,
     #[error(transparent)]
-    Search(search::Error),
-}
-
-impl From<search::Error> for IndexError {
-    fn from(error: search::Error) -> Self {
-        match error {
-            search::Error::OutOfSteps => IndexError::Timeout,
-            error => IndexError::Search(error),
-        }
-    }
+    Search(#[from] search::Error),
 }

@@ -17,7 +17,7 @@ use wire::words::one_line;
 
 const SYNTAX: &str = "ERR syntax error";
 const HAS_DEFINITIONS: &str = "ERR Slot 0 has the definitions of the search indexes, which MIGRATE \
-    cannot move. Use 'holdfast cluster reshard' or CLUSTER MIGRATESLOTS";
+    cannot move. Use CLUSTER MIGRATESLOTS, or 'holdfast cluster reshard' without --key-by-key";
 const EXPORT_IN_PROGRESS: &str = "ERR Slot export in progress.";
 const IMPORT_IN_PROGRESS: &str = "ERR Slot import in progress.";
 
@@ -146,7 +146,9 @@ impl Node {
             // A tool repeats what has happened already.
             return Ok(());
         }
-        let is_opening = rest.first().is_some_and(|word| word.eq_ignore_ascii_case(b"migrating"));
+        // The target is opened first, and would remain open if only the source refused.
+        let is = |name: &[u8]| rest.first().is_some_and(|word| word.eq_ignore_ascii_case(name));
+        let is_opening = is(b"importing") || is(b"migrating");
         let has_indexes = self.is_member() && !self.data.keyspace.index_definitions().is_empty();
         if is_opening && slot == wire::command::search::DEFINITIONS_SLOT && has_indexes {
             return Err(HAS_DEFINITIONS);

@@ -137,7 +137,16 @@ impl Node {
             let Some(request) = self.index_waiters.resume_next(&mut self.data.keyspace) else {
                 return;
             };
-            self.run_held(&request, Awaited::LongWrite, now, out);
+            // Clients that time out and retry would otherwise queue more work than can be done.
+            let is_query = matches!(
+                request.requests.get(0).0.id,
+                CommandId::FtSearch | CommandId::FtAggregate
+            );
+            if is_query && out.is_disconnected(request.conn) {
+                out.close_after_flush(request.conn);
+            } else {
+                self.run_held(&request, Awaited::LongWrite, now, out);
+            }
             // It may have left work for its index, and more requests may be ready.
             out.more_work(INDEXING_PERCENT);
         }

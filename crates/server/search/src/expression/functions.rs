@@ -115,7 +115,7 @@ impl Function {
                     bytes += values[position].footprint();
                     limits::STRING_BYTES.check(bytes)?;
                 }
-                budget.spend(5 + bytes / 4)?;
+                budget.spend(5 + bytes / 16)?;
                 let result = compute(&values).ok_or_else(|| {
                     Error::invalid(format!("Invalid type of argument for function '{}'", self.name))
                 })?;

@@ -262,7 +262,9 @@ pub fn attempt(id: Id, cx: &mut Context<'_>, args: &[&[u8]], may_be_long: bool) 
     }
     match require_current(&mut cx.data, args[1]).and_then(|()| query(id, cx, args, BRIEF_STEPS)) {
         Ok(()) => {}
-        Err(IndexError::Timeout) => return freeze(id, cx, args, may_be_long),
+        Err(IndexError::Search(search::Error::OutOfSteps)) => {
+            return freeze(id, cx, args, may_be_long);
+        }
         Err(error) => fail(cx, &error),
     }
     Attempt::Answered

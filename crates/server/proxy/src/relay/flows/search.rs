@@ -5,8 +5,8 @@
 use super::{Context, Relay};
 use crate::relay::merge::MergePolicy;
 use crate::relay::request::Request;
-use wire::command::flag;
 use wire::command::search::{DEFINITIONS_SLOT, Scope};
+use wire::command::{CommandId, flag};
 use wire::reply::Reply;
 
 impl Relay {
@@ -23,6 +23,8 @@ impl Relay {
         if policy == MergePolicy::Search {
             cx.hold(args);
         }
+        // The shards drop a waiting query when its connection closes.
+        cx.client.is_blocked = matches!(spec.id, CommandId::FtSearch | CommandId::FtAggregate);
         self.send_apart(raw, (policy, spec.flags.has(flag::WRITE)), &shards, cx);
         true
     }
