@@ -1,7 +1,7 @@
 //! RDB decoding errors.
 
 use super::build::CollectionError;
-use super::format::{NEWEST_KNOWN, VALKEY, is_future_version};
+use super::format::{NEWEST_KNOWN, NEWEST_VALKEY, VALKEY, is_future_version};
 use std::fmt;
 
 /// An RDB decoding error and its offset.
@@ -55,6 +55,10 @@ pub enum ErrorKind {
     UnsupportedFunction,
     /// A module has attached data to a key.
     UnsupportedKeyMetadata,
+    /// BLESS has protected a key from eviction.
+    BlessedKey,
+    /// Valkey has compressed the whole file with this codec.
+    Compressed(&'static str),
     /// A byte is neither a value type nor an opcode.
     UnknownOpcode(u8),
     /// The same, in a version that is newer than this release.
@@ -87,6 +91,8 @@ impl ErrorKind {
                 | UnsupportedType { .. }
                 | UnsupportedFunction
                 | UnsupportedKeyMetadata
+                | Self::BlessedKey
+                | Self::Compressed(_)
         )
     }
 }
@@ -100,7 +106,7 @@ impl fmt::Display for ErrorKind {
                 write!(
                     f,
                     "unsupported RDB version {version}; supported: 1 to {NEWEST_KNOWN} and \
-                     Valkey's {VALKEY}"
+                     Valkey's {VALKEY} to {NEWEST_VALKEY}"
                 )
             }
             ErrorKind::BadLength => write!(f, "invalid or oversized length field"),
@@ -121,6 +127,16 @@ impl fmt::Display for ErrorKind {
             ErrorKind::UnsupportedKeyMetadata => {
                 write!(f, "a key has metadata of a module, and modules are not supported")
             }
+            ErrorKind::BlessedKey => write!(
+                f,
+                "a key has BLESS NO-EVICT, which is not supported; find such keys with BLESS SCAN, \
+                 and run BLESS CLEAR"
+            ),
+            ErrorKind::Compressed(codec) => write!(
+                f,
+                "the file is compressed with {codec}, which is not supported; set 'rdbcompression \
+                 yes' in Valkey, and run SAVE or BGREWRITEAOF"
+            ),
             ErrorKind::UnknownOpcode(code) => {
                 write!(f, "unknown RDB type or opcode {code}")
             }

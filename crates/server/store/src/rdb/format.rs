@@ -4,14 +4,39 @@
 pub const VERSION: u32 = 10;
 
 /// Redis's newest version whose types are all known. A later one is read until an unknown type.
-pub const NEWEST_KNOWN: u32 = 15;
+pub const NEWEST_KNOWN: u32 = 17;
 
 /// Valkey 9's version. Lower numbers are Redis's, and higher ones Valkey's.
 pub(super) const VALKEY: u32 = 80;
 
+/// Valkey's newest version whose types are all known.
+pub(super) const NEWEST_VALKEY: u32 = 81;
+
+/// The first version of Redis 8.12.
+const REDIS_8_12: u32 = 16;
+
+/// How a file begins that Valkey has compressed as a whole. The format's version and codec follow.
+pub(super) const COMPRESSED_SIGNATURE: &[u8] = b"VCS";
+
 /// Whether a version may have types that this release does not know.
 pub fn is_future_version(version: u32) -> bool {
-    version > NEWEST_KNOWN && version != VALKEY
+    version > NEWEST_KNOWN && !(VALKEY..=NEWEST_VALKEY).contains(&version)
+}
+
+/// The name of a type of Redis 8.12 or Valkey 9.2 that Holdfast lacks.
+pub(super) fn missing_type(code: u8, version: u32) -> Option<&'static str> {
+    match (code, version) {
+        (23, NEWEST_VALKEY..) => Some("path hash"),
+        (33, REDIS_8_12..VALKEY) => Some("native bitmap"),
+        (34 | 35, REDIS_8_12..VALKEY) => Some("set (with expiring members)"),
+        (36, REDIS_8_12..VALKEY) => Some("GCRA rate limiter"),
+        _ => None,
+    }
+}
+
+/// Whether an opcode says that BLESS has protected the next key from eviction.
+pub(super) fn is_blessing(code: u8, version: u32) -> bool {
+    code == 241 && (REDIS_8_12..VALKEY).contains(&version)
 }
 
 /// Whether a type or opcode is Redis's alone. Valkey gives these numbers other meanings.

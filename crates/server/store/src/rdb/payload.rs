@@ -6,7 +6,7 @@ use super::crc64::{self, Crc64};
 use super::encoded::Encoded;
 use super::encoder::{PIECE, SUMMED};
 use super::error::{Error, ErrorKind};
-use super::format::{VERSION, code, is_foreign, opcode, type_name};
+use super::format::{VERSION, code, is_foreign, missing_type, opcode, type_name};
 use super::lzf::Compressor;
 use super::module_id::ModuleId;
 use super::reader::{Fields, Limits, Loaded, Settings, Target, ValueDecoder};
@@ -156,11 +156,13 @@ fn verified(payload: &[u8], skip_checksum: bool) -> Option<(&[u8], u32)> {
 fn value(rest: &mut &[u8], version: u32, settings: &Settings) -> Result<Loaded, ErrorKind> {
     let (&code, tail) = rest.split_first().ok_or(ErrorKind::Truncated)?;
     *rest = tail;
-    if is_foreign(code, version) {
+    let unsupported = |type_name| ErrorKind::UnsupportedType { type_name, key: Vec::new() };
+    if let Some(name) = missing_type(code, version) {
+        return Err(unsupported(name.into()));
+    } else if is_foreign(code, version) {
         return Err(ErrorKind::unknown(code, version));
     }
     let mut fields = Fields::new(settings.limits);
-    let unsupported = |type_name| ErrorKind::UnsupportedType { type_name, key: Vec::new() };
     let mut value = if code == code::MODULE {
         let id = ModuleId(fields.number(rest)?.ok_or(ErrorKind::Truncated)?);
         ValueDecoder::for_module(id).ok_or_else(|| unsupported(id.describe()))?

@@ -17,7 +17,10 @@ use super::batch::Batch;
 use super::build::CollectionError;
 use super::crc64::Crc64;
 use super::error::{Error, ErrorKind};
-use super::format::{CHECKSUM_SINCE, VALKEY, code, is_foreign, opcode, type_name};
+use super::format::{
+    CHECKSUM_SINCE, COMPRESSED_SIGNATURE, VALKEY, code, is_blessing, is_foreign, missing_type,
+    opcode, type_name,
+};
 use super::module_id::ModuleId;
 use super::text::put_length;
 use crate::keyspace::Keyspace;
@@ -228,7 +231,7 @@ pub enum Checksum {
 
 /// Whether `head` starts with the RDB signature of Redis or Valkey.
 pub fn is_snapshot(head: &[u8]) -> bool {
-    head.starts_with(b"REDIS") || head.starts_with(b"VALKEY")
+    [b"REDIS", &b"VALKEY"[..], COMPRESSED_SIGNATURE].iter().any(|name| head.starts_with(name))
 }
 
 /// Decodes an RDB file of Redis or Valkey. Input may be split at any byte.
@@ -504,6 +507,13 @@ impl Reader {
     }
 
     fn header(&mut self, magic: [u8; 9]) -> Result<Step, ErrorKind> {
+        if let Some([_version, codec, ..]) = magic.strip_prefix(COMPRESSED_SIGNATURE) {
+            return Err(ErrorKind::Compressed(match codec {
+                1 => "LZ4",
+                2 => "Zstandard",
+                _ => "an unknown codec",
+            }));
+        }
         let (redis, valkey) = (magic.strip_prefix(b"REDIS"), magic.strip_prefix(b"VALKEY"));
         let known = if redis.is_some() { 1..VALKEY } else { VALKEY..u32::MAX };
         let digits = redis.or(valkey);
@@ -597,7 +607,8 @@ impl Reader {
         if code == code::MODULE {
             return Ok(Step::Next(State::ModuleType(key)));
         }
-        Err(self.unsupported(key, type_name(code).unwrap_or_default().into()))
+        let name = missing_type(code, self.version).or(type_name(code));
+        Err(self.unsupported(key, name.unwrap_or_default().into()))
     }
 
     fn module_value(&mut self, key: Vec<u8>, id: ModuleId) -> Result<Step, ErrorKind> {
@@ -682,6 +693,8 @@ impl Reader {
 
 fn operation(code: u8, version: u32) -> Result<State, ErrorKind> {
     Ok(match code {
+        _ if missing_type(code, version).is_some() => State::UnsupportedKey(code),
+        _ if is_blessing(code, version) => return Err(ErrorKind::BlessedKey),
         _ if is_foreign(code, version) => return Err(ErrorKind::unknown(code, version)),
         opcode::HASH_TEMPLATE => State::Template(Box::new(TemplateDecoder::new(code))),
         opcode::KEY_METADATA => return Err(ErrorKind::UnsupportedKeyMetadata),

@@ -113,9 +113,31 @@ fn hashes_with_templates_become_ordinary_ones() {
 }
 
 #[test]
+fn what_redis_8_12_and_valkey_9_2_have_added_is_refused_by_name() {
+    let mut strict = settings();
+    strict.thresholds.rdb.version_check = VersionCheck::Strict;
+    for header in [b"REDIS0017", b"VALKEY081"] {
+        assert!(Reader::new(strict.clone()).next(&mut &header[..]).is_ok());
+    }
+    let cases: [(&[u8], &str); 7] = [
+        (b"REDIS0017\x21\x01k", "\"k\" has an unsupported type: native bitmap"),
+        (b"REDIS0017\x22\x01k", "set (with expiring members)"),
+        (b"REDIS0017\x23\x01k", "set (with expiring members)"),
+        (b"REDIS0017\xF1\x00\x01k\x01v", "BLESS NO-EVICT"),
+        (b"VALKEY081\x17\x01k", "\"k\" has an unsupported type: path hash"),
+        (b"VCS\x01\x01\x00\x01\x04\x22", "compressed with LZ4"),
+        (b"VCS\x01\x02\x00\x01\x28\xB5", "compressed with Zstandard"),
+    ];
+    for (file, name) in cases {
+        let error = items(file, &[2]).expect_err("it is refused").kind;
+        assert!(error.is_unsupported() && error.to_string().contains(name), "{error}");
+    }
+}
+
+#[test]
 fn a_later_version_is_read_until_an_unknown_type() {
     let string = b"\x00\x01k\x01v";
-    for (version, header, unknown) in [(17, b"REDIS0017", 34), (81, b"VALKEY081", 242)] {
+    for (version, header, unknown) in [(18, b"REDIS0018", 40), (82, b"VALKEY082", 242)] {
         let file = |body: &[u8]| [header, &string[..], body, b"\xFF", &[0; 8]].concat();
         assert_eq!(load(&file(b""), &[2], LoadOptions::default()).0.len(0), 1);
         let error = items(&file(&[unknown, 1, b'x']), &[2]).expect_err("it is refused").kind;

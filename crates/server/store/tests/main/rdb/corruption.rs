@@ -147,7 +147,7 @@ fn versions() {
         assert_eq!(fault(bad), ErrorKind::BadMagic);
     }
     let text = outcome(b"VALKEY079").unwrap_err().to_string();
-    let wanted = "unsupported RDB version 79; supported: 1 to 15 and Valkey's 80 (at byte 9)";
+    let wanted = "unsupported RDB version 79; supported: 1 to 17 and Valkey's 80 to 81 (at byte 9)";
     assert_eq!(text, wanted);
 }
 

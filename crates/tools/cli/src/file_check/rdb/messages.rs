@@ -68,7 +68,9 @@ pub(super) fn reason(kind: &ErrorKind, stopped: &ReadLocation<'_>) -> String {
         ErrorKind::Version(version) => format!("Can't handle RDB format version {version}"),
         ErrorKind::Checksum { .. } => String::from("RDB CRC error"),
         ErrorKind::UnknownOpcode(code) => format!("Invalid object type: {code}"),
-        ErrorKind::FutureType { .. } => kind.to_string(),
+        ErrorKind::FutureType { .. } | ErrorKind::BlessedKey | ErrorKind::Compressed(_) => {
+            kind.to_string()
+        }
         ErrorKind::UnsupportedFunction => {
             String::from("Failed loading library, it has the form of a pre-release of Redis 7.0")
         }
