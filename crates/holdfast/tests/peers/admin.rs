@@ -19,6 +19,8 @@ fn slots_migrate_and_nodes_are_added_and_removed() {
     nodes.expect(0, &format!("add-node {} {seed}", nodes.at(3)), "[OK] New node added correctly.");
     nodes.expect(1, &format!("add-node {} {seed}", nodes.at(3)), "is not empty.");
     nodes.expect(0, &format!("rebalance {seed}"), "Rebalancing across 3 nodes");
+    // The empty node learns of those moves only by gossip.
+    testkit::wait_until("all nodes agree", || nodes.tool(&format!("check {seed}")).0 == 0);
     let line = format!("rebalance --use-empty-masters --threshold 0.1 {seed}");
     nodes.expect(0, &line, "Rebalancing across 4 nodes");
     nodes.expect(0, &line, "No rebalancing needed!");
