@@ -1,19 +1,21 @@
 //! Blocking access to a directory or an S3 bucket, for the tools that back up and mirror.
 //! A file becomes visible only once it is complete.
 
+mod download;
 mod prefetch;
 mod spill;
 
+pub use download::Download;
 pub use spill::SpillBuffer;
 
 use bytes::Bytes;
-use futures_util::{StreamExt, TryStreamExt, stream::BoxStream};
+use futures_util::{StreamExt, TryStreamExt};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{BackoffConfig, PutMode, RetryConfig};
 use object_store::{ClientConfigKey, MultipartUpload, ObjectStore, ObjectStoreExt};
-use std::io::{self, Cursor, Read, Write};
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -23,6 +25,10 @@ use tokio::runtime::{Builder, Runtime};
 const PART: usize = 16 << 20;
 /// For how long a request is repeated while the store fails or throttles it.
 const RETRY_TIME: Duration = Duration::from_secs(60);
+/// A read without progress for this long is repeated.
+const READ_TIMEOUT: Duration = Duration::from_secs(15);
+/// The same for a write. It has to cover the upload of a whole part on a slow link.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The longest pause between two of those attempts.
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 /// The file with which [`Storage::honours_conditional_writes`] tests the store.
@@ -42,6 +48,8 @@ pub enum OpenError {
 /// A directory, or a prefix in a bucket. File names are relative to it, and may contain `/`.
 pub struct Storage {
     store: Box<dyn ObjectStore>,
+    /// The same bucket with the timeout for reads.
+    reader: Option<Box<dyn ObjectStore>>,
     /// The same bucket with few retries. It is used until it has answered, so that a wrong endpoint
     /// is reported quickly.
     untried: Option<Box<dyn ObjectStore>>,
@@ -70,7 +78,7 @@ fn failure(error: object_store::Error) -> io::Error {
 }
 
 /// A bucket, with the settings of the `AWS_*` environment variables.
-fn bucket(name: &str, retry: RetryConfig) -> io::Result<Box<dyn ObjectStore>> {
+fn bucket(name: &str, retry: RetryConfig, timeout: Duration) -> io::Result<Box<dyn ObjectStore>> {
     let builder = AmazonS3Builder::from_env().with_bucket_name(name).with_retry(retry);
     let endpoints = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
     let endpoint = endpoints.iter().find_map(|key| builder.get_config_value(key));
@@ -79,7 +87,7 @@ fn bucket(name: &str, retry: RetryConfig) -> io::Result<Box<dyn ObjectStore>> {
         (ClientConfigKey::AllowHttp, is_plaintext.to_string()),
         // The default also limits a whole download, to 30 s.
         (ClientConfigKey::Timeout, "24h".into()),
-        (ClientConfigKey::ReadTimeout, "2m".into()),
+        (ClientConfigKey::ReadTimeout, format!("{}s", timeout.as_secs())),
     ];
     let builder = settings.into_iter().fold(builder, |builder, (key, value)| {
         builder.with_config(AmazonS3ConfigKey::Client(key), value)
@@ -94,7 +102,7 @@ impl Storage {
     /// See [`OpenError`]. A bucket is not contacted yet.
     pub fn open(location: &str, create: bool) -> Result<Self, OpenError> {
         let failed = |error| OpenError::Failed(location.into(), error);
-        let mut untried = None;
+        let (mut untried, mut reader) = (None, None);
         let (store, prefix): (Box<dyn ObjectStore>, _) = match location.split_once("://") {
             Some(("s3", rest)) if !rest.is_empty() && !rest.starts_with('/') => {
                 let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
@@ -102,8 +110,11 @@ impl Storage {
                 let backoff =
                     BackoffConfig { max_backoff: MAX_BACKOFF, ..BackoffConfig::default() };
                 let many = RetryConfig { max_retries: usize::MAX, backoff, ..few };
-                untried = Some(bucket(name, few).map_err(failed)?);
-                (bucket(name, many).map_err(failed)?, Path::from(prefix))
+                untried = Some(bucket(name, few, WRITE_TIMEOUT).map_err(failed)?);
+                reader = Some(bucket(name, many.clone(), READ_TIMEOUT).map_err(failed)?);
+                // The time counts from the first attempt, which may have hung.
+                let writes = RetryConfig { retry_timeout: WRITE_TIMEOUT + RETRY_TIME, ..many };
+                (bucket(name, writes, WRITE_TIMEOUT).map_err(failed)?, Path::from(prefix))
             }
             Some(_) => return Err(OpenError::Unsupported(location.into())),
             None => {
@@ -118,11 +129,23 @@ impl Storage {
         };
         let runtime = Builder::new_current_thread().enable_all().build().map_err(failed)?;
         let root = (!location.contains("://")).then(|| PathBuf::from(location));
-        Ok(Storage { store, untried, has_answered: AtomicBool::new(false), prefix, root, runtime })
+        Ok(Storage {
+            store,
+            reader,
+            untried,
+            has_answered: AtomicBool::new(false),
+            prefix,
+            root,
+            runtime,
+        })
     }
 
     fn store(&self) -> &dyn ObjectStore {
         self.untried.as_deref().filter(|_| !self.has_answered.load(Relaxed)).unwrap_or(&self.store)
+    }
+
+    fn reader(&self) -> &dyn ObjectStore {
+        self.reader.as_deref().filter(|_| self.has_answered.load(Relaxed)).unwrap_or(self.store())
     }
 
     fn path(&self, name: &str) -> Path {
@@ -161,9 +184,9 @@ impl Storage {
     fn list_objects(&self, directory: &str, after: &str) -> io::Result<Vec<String>> {
         let prefix = self.path(directory);
         let objects = if after.is_empty() {
-            self.store().list(Some(&prefix))
+            self.reader().list(Some(&prefix))
         } else {
-            self.store()
+            self.reader()
                 .list_with_offset(Some(&prefix), &self.path(&format!("{directory}/{after}")))
         };
         let names = objects.try_filter_map(|object| {
@@ -220,9 +243,7 @@ impl Storage {
     /// # Errors
     /// It is missing, or the store has failed.
     pub fn read(&self, name: &str) -> io::Result<Download<'_>> {
-        let chunks = self.run(self.store().get(&self.path(name)))?.into_stream();
-        let chunks = chunks.map_ok(|chunk| chunk.to_vec()).boxed();
-        Ok(Download { storage: self, chunks, chunk: Cursor::default() })
+        Download::open(self, self.path(name))
     }
 
     /// Begins a file, which is discarded unless [`Upload::finish`] is called.
@@ -262,23 +283,6 @@ fn list_directory(path: &std::path::Path) -> io::Result<Vec<String>> {
         entries => entries?,
     };
     entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
-}
-
-/// A file that is being read.
-pub struct Download<'s> {
-    storage: &'s Storage,
-    chunks: BoxStream<'static, object_store::Result<Vec<u8>>>,
-    chunk: Cursor<Vec<u8>>,
-}
-
-impl Read for Download<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.chunk.position() == self.chunk.get_ref().len() as u64 {
-            let Some(chunk) = self.storage.run(self.chunks.try_next())? else { break };
-            self.chunk = Cursor::new(chunk);
-        }
-        self.chunk.read(buffer)
-    }
 }
 
 /// A file that is being written.
@@ -334,6 +338,7 @@ impl Drop for Upload<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io::Read;
 
     #[test]
     fn a_name_is_created_once_and_only_named_files_are_deleted() {

@@ -3,7 +3,7 @@
 use super::{Download, Storage};
 use futures_util::{StreamExt, stream};
 use object_store::ObjectStoreExt;
-use std::io::{self, Cursor};
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc;
@@ -48,10 +48,7 @@ impl Storage {
             });
         }
         names.map(move |name| match fetched.recv() {
-            Ok(Some((bytes, _))) => {
-                let (chunks, chunk) = (stream::empty().boxed(), Cursor::new(bytes));
-                Ok(Download { storage: self, chunks, chunk })
-            }
+            Ok(Some((bytes, _))) => Ok(Download::complete(self, bytes)),
             Ok(None) | Err(_) => self.read(&name),
         })
     }
@@ -61,11 +58,11 @@ impl Storage {
         &self,
         name: String,
         available: &Arc<AtomicU64>,
-    ) -> Option<(Vec<u8>, Reservation)> {
-        let file = self.store().get(&self.path(&name)).await.ok()?;
+    ) -> Option<(bytes::Bytes, Reservation)> {
+        let file = self.reader().get(&self.path(&name)).await.ok()?;
         let bytes = file.meta.size;
         available.try_update(Relaxed, Relaxed, |left| left.checked_sub(bytes)).ok()?;
         let reservation = Reservation { available: Arc::clone(available), bytes };
-        Some((file.bytes().await.ok()?.into(), reservation))
+        Some((file.bytes().await.ok()?, reservation))
     }
 }
