@@ -33,6 +33,12 @@ impl Process {
     fn perform(&mut self, action: Action, core: &mut Core) {
         match action {
             Action::Listen { token, on, .. } => self.listen(token, on, core),
+            Action::SetTlsMode { token, mode } => {
+                let listeners = core.network.listeners.values_mut();
+                for (.., tls) in listeners.filter(|(p, _, t, _)| (*p, *t) == (self.id, token)) {
+                    *tls = mode == machine::TlsMode::Required;
+                }
+            }
             Action::Unlisten { token } => {
                 let id = self.id;
                 core.network.listeners.retain(|_, (p, _, t, _)| (*p, *t) != (id, token));
@@ -66,7 +72,7 @@ impl Process {
             }
             Action::Close { conn, flush } => self.close(conn, flush, core),
             // A stream here has TLS from its beginning, or not at all.
-            Action::StartTls { conn } => self.close(conn, false, core),
+            Action::StartTls { conn, .. } => self.close(conn, false, core),
             Action::HalfClose { conn } => self.half_close(conn, core),
             Action::PauseReads { conn } => {
                 if let Some(end) = self.conn(conn) {
@@ -77,7 +83,11 @@ impl Process {
             Action::File { ticket, op } => self.file(ticket, op, core),
             Action::Offload { ticket, job } => {
                 let cost = core.rng.between(core.job_time.0, core.job_time.1);
-                self.deliver_after(cost, Incoming::JobDone(ticket, job), core);
+                // Each of the two threads runs its jobs in order. The RDB parser relies on that.
+                let done = &mut self.jobs_done[usize::from(job.is_awaited())];
+                *done = (core.time + cost).max(*done);
+                let wait = *done - core.time;
+                self.deliver_after(wait, Incoming::JobDone(ticket, job), core);
             }
             // Child processes and probes always succeed.
             Action::Spawn { ticket, .. } | Action::Probe { ticket, .. } => {
@@ -126,8 +136,8 @@ impl Process {
         let (address, tls) = match on {
             ListenOn::Tcp(address) => (address, false),
             ListenOn::Tls(address) => (address, true),
-            // Unix sockets and the metrics port are not simulated.
-            ListenOn::Unix { .. } | ListenOn::Metrics(_) => {
+            // Unix sockets, the metrics port and optional TLS are not simulated.
+            ListenOn::Unix { .. } | ListenOn::Metrics(_) | ListenOn::Either(_) => {
                 let failed = Incoming::ListenFailed(token, NetError::Other(0));
                 return self.deliver_after(0, failed, core);
             }

@@ -92,6 +92,8 @@ pub(crate) struct Process {
     pub(crate) id: u32,
     /// Incremented on restart, so that events for an earlier incarnation are dropped.
     pub(crate) incarnation: u32,
+    /// When the last job ends on the thread for usual jobs, and on that for awaited ones.
+    pub(crate) jobs_done: [u64; 2],
     pub(crate) host: HostId,
     pub(crate) factory: Factory,
     pub(crate) machine: Option<Box<dyn Machine>>,
@@ -123,6 +125,7 @@ impl Process {
         Process {
             id,
             incarnation: 0,
+            jobs_done: [0; 2],
             host,
             factory,
             machine: None,

@@ -6,7 +6,7 @@ use crate::addresses;
 use config::Config;
 use connector::Target;
 use driver::{Driver, LogSink, Mailboxes, TlsContext};
-use machine::{Address, Level, ListenOn};
+use machine::{Address, Level};
 use proxy::{BackendConfig, Frontend, Relay, RelaySetup, Seeds};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::thread;
@@ -77,7 +77,7 @@ pub(super) fn start(
     }
     let transport = config.proxy_transport();
     let node = Target { host: own_address(&bound).to_string(), port: transport.node_port };
-    let listen_on = if transport.listens_with_tls { ListenOn::Tls } else { ListenOn::Tcp };
+    let listen_on = move |address| transport.listener.at(address);
     let on =
         |port| bound.iter().map(move |(ip, must)| (listen_on(SocketAddr::new(*ip, port)), *must));
     let front = Frontend {

@@ -24,7 +24,10 @@ impl StandaloneProxy {
         let mut awaited: Vec<ListenOn> =
             listen.filter(|(_, must)| *must).map(|(on, _)| on.clone()).collect();
         let name = |on: &ListenOn| match on {
-            ListenOn::Tcp(at) | ListenOn::Tls(at) | ListenOn::Metrics(at) => at.to_string(),
+            ListenOn::Tcp(at)
+            | ListenOn::Tls(at)
+            | ListenOn::Either(at)
+            | ListenOn::Metrics(at) => at.to_string(),
             ListenOn::Unix { path, .. } => path.clone(),
         };
         let places = awaited.iter().map(name).collect::<Vec<_>>().join(", ");
@@ -42,7 +45,10 @@ impl StandaloneProxy {
     #[cold]
     fn listening(&mut self, address: Option<std::net::SocketAddr>, out: &mut Out) {
         let same = |on: &ListenOn| match on {
-            ListenOn::Tcp(at) | ListenOn::Tls(at) | ListenOn::Metrics(at) => address == Some(*at),
+            ListenOn::Tcp(at)
+            | ListenOn::Tls(at)
+            | ListenOn::Either(at)
+            | ListenOn::Metrics(at) => address == Some(*at),
             ListenOn::Unix { .. } => address.is_none(),
         };
         let Some(at) = self.awaited.iter().position(same) else { return };

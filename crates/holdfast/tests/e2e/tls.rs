@@ -31,7 +31,8 @@ fn config_set_opens_moves_and_closes_the_tls_port() {
     assert_eq!(client.line(&format!("{} tls-port {first}", set_files(&certificates))), "+OK");
     let mut kept = Connection::open_tls(first, &certificates).expect("a connection");
     assert_eq!(kept.show("SET a 1").unwrap(), "+OK");
-    let taken = client.line(&format!("CONFIG SET tls-port {}", server.port));
+    let other = Server::start();
+    let taken = client.line(&format!("CONFIG SET tls-port {}", other.port));
     assert!(taken.ends_with("'tls-port') - Unable to listen on this port. Check server logs."));
     wait_until("the port is open again", || ping(first, &certificates));
     assert_eq!(client.line(&format!("CONFIG SET tls-port {second}")), "+OK");

@@ -33,6 +33,8 @@ pub struct ReplicaSetRoute {
     pub replica: Option<Target>,
     /// How clients and servers use TLS.
     pub tls: RouteTls,
+    /// Each client chooses whether it uses TLS, and `tls` applies only to the servers.
+    pub is_tls_optional: bool,
 }
 
 /// What the proxy of a replica set does about TLS.
@@ -57,8 +59,8 @@ pub enum RouteTls {
 /// How a node's own proxy uses TLS: a message to the proxy in the same process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProxyTransport {
-    /// Its clients use TLS.
-    pub listens_with_tls: bool,
+    /// Whether its clients use TLS.
+    pub listener: machine::TlsMode,
     /// Its connections to the nodes use TLS.
     pub connects_with_tls: bool,
     /// The node's port for such connections.

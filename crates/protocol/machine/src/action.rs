@@ -48,6 +48,8 @@ pub struct Address(pub u32);
 pub type AnyMessage = Box<dyn Any + Send>;
 
 /// A pure computation to run on another thread; its result arrives as [`Event::JobDone`].
+///
+/// The [awaited](Job::awaited) jobs run in the order of their submission, and so do the others.
 pub struct Job {
     work: Box<Work>,
     awaited: bool,
@@ -107,6 +109,8 @@ pub enum ListenOn {
     Tcp(SocketAddr),
     /// A TCP address whose clients use TLS. A server certificate must have been loaded.
     Tls(SocketAddr),
+    /// A TCP address whose clients may use TLS. Each is accepted at its first byte, which tells.
+    Either(SocketAddr),
     /// A TCP address of the metrics port. The machine sees none of its connections.
     Metrics(SocketAddr),
     /// A Unix socket at this path, with these permission bits (0: as the umask leaves them).
@@ -116,6 +120,47 @@ pub enum ListenOn {
         /// Permission bits, such as `0o700`.
         mode: u32,
     },
+}
+
+/// Whether the clients of a TCP listener use TLS.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TlsMode {
+    /// None does.
+    Off,
+    /// Each client chooses.
+    Optional,
+    /// All do.
+    Required,
+}
+
+impl TlsMode {
+    /// A listener at this address.
+    pub fn at(self, address: SocketAddr) -> ListenOn {
+        match self {
+            TlsMode::Off => ListenOn::Tcp(address),
+            TlsMode::Optional => ListenOn::Either(address),
+            TlsMode::Required => ListenOn::Tls(address),
+        }
+    }
+}
+
+impl ListenOn {
+    /// The address and the mode of a TCP listener for clients.
+    pub fn tcp(&self) -> Option<(SocketAddr, TlsMode)> {
+        match *self {
+            ListenOn::Tcp(address) => Some((address, TlsMode::Off)),
+            ListenOn::Either(address) => Some((address, TlsMode::Optional)),
+            ListenOn::Tls(address) => Some((address, TlsMode::Required)),
+            ListenOn::Metrics(_) | ListenOn::Unix { .. } => None,
+        }
+    }
+
+    /// Changes the mode of such a listener.
+    pub fn set_tls_mode(&mut self, mode: TlsMode) {
+        if let Some((address, _)) = self.tcp() {
+            *self = mode.at(address);
+        }
+    }
 }
 
 /// An option of a TCP connection. Each is off by default.
@@ -297,6 +342,13 @@ pub enum Action {
         /// Length of the accept queue.
         backlog: u32,
     },
+    /// Changes a TCP listener for later connections. Its port stays open throughout.
+    SetTlsMode {
+        /// Identifies the listener.
+        token: Token,
+        /// The new mode.
+        mode: TlsMode,
+    },
     /// Closes a listener.
     Unlisten {
         /// Identifies the listener.
@@ -404,6 +456,8 @@ pub enum Action {
     StartTls {
         /// The connection.
         conn: ConnId,
+        /// A client that does not begin a handshake is accepted again too.
+        is_optional: bool,
     },
     /// Closes the sending side of a connection that has no queued output. Input still arrives.
     HalfClose {

@@ -67,7 +67,7 @@ use alloc::boxed::Box;
 
 pub use action::{
     Action, Address, AnyMessage, Crash, FileId, FileOp, Job, Level, ListenOn, LogWait, OpenMode,
-    SocketOption, Ticket, Token,
+    SocketOption, Ticket, TlsMode, Token,
 };
 pub use event::{
     Capacity, ChildStatus, CloseReason, ConnId, CpuTime, Event, FileError, FileErrorKind,

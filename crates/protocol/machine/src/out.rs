@@ -73,6 +73,8 @@ struct Settings {
     is_closed_by_peer: fn(i32) -> bool,
     /// That of the connection that is being accepted.
     client_certificate: Option<Box<ClientCertificate>>,
+    /// Whether that connection uses TLS, if its client could choose.
+    chose_tls: Option<bool>,
     /// Turns the allocator's cache for the calling thread on or off.
     set_thread_cache: fn(bool),
 }
@@ -406,6 +408,12 @@ impl Out {
         ticket
     }
 
+    /// Whether the client of the current [`Event::Accepted`](crate::Event::Accepted) uses TLS.
+    /// `None` if its listener has not let it choose.
+    pub fn chose_tls(&self) -> Option<bool> {
+        self.settings.chose_tls
+    }
+
     /// The verified certificate of the current [`Event::Accepted`](crate::Event::Accepted), if the
     /// client presented one.
     pub fn take_client_certificate(&mut self) -> Option<ClientCertificate> {
@@ -486,9 +494,15 @@ impl Out {
                 probes: Vec::new(),
                 is_closed_by_peer: |_| false,
                 client_certificate: None,
+                chose_tls: None,
                 set_thread_cache: |_| {},
             },
         }
+    }
+
+    /// Sets what [`Out::chose_tls`] returns. The driver clears it after the call.
+    pub fn set_chose_tls(&mut self, uses_tls: Option<bool>) {
+        self.settings.chose_tls = uses_tls;
     }
 
     /// Sets what [`Out::take_client_certificate`] returns. The driver clears it after the call.

@@ -7,7 +7,7 @@ use crate::net;
 use crate::stream::{AnyStream, Socket};
 use machine::{
     CloseReason, ConnId, Event, Instant, Level, ListenOn, Machine, NetError, Peer, Span,
-    TURN_CONNS, Token,
+    TURN_CONNS, TlsMode, Token,
 };
 use mio::Interest;
 use mio::unix::SourceFd;
@@ -40,7 +40,7 @@ impl Drop for Listener {
 impl<M: Machine> Executor<M> {
     pub(crate) fn listen(&mut self, token: Token, on: ListenOn, backlog: u32) {
         let more = match &on {
-            ListenOn::Tls(_) if !self.sockets.tls.context.can_accept() => {
+            ListenOn::Tls(_) | ListenOn::Either(_) if !self.sockets.tls.context.can_accept() => {
                 (self.callbacks.log)(Level::Warning, "No tls-cert-file configured!");
                 return self
                     .pending
@@ -49,6 +49,7 @@ impl<M: Machine> Executor<M> {
             }
             ListenOn::Tcp(address) => self.further(*address, ListenOn::Tcp),
             ListenOn::Tls(address) => self.further(*address, ListenOn::Tls),
+            ListenOn::Either(address) => self.further(*address, ListenOn::Either),
             ListenOn::Unix { .. } => Vec::new(),
             ListenOn::Metrics(address) => return self.listen_for_metrics(token, *address, backlog),
         };
@@ -126,12 +127,19 @@ impl<M: Machine> Executor<M> {
         }
     }
 
-    pub(crate) fn is_listening_with_tls(&self, token: Token) -> bool {
+    pub(crate) fn set_tls_mode(&mut self, token: Token, mode: TlsMode) {
+        let listeners = self.sockets.listeners.iter_mut().flatten();
+        listeners.filter(|own| own.token == token).for_each(|own| own.on.set_tls_mode(mode));
+    }
+
+    /// Whether a listener still takes a client whose handshake has ended.
+    pub(crate) fn accepts(&self, token: Token, uses_tls: bool) -> bool {
+        let refusing = if uses_tls { TlsMode::Off } else { TlsMode::Required };
         let mut listeners = self.sockets.listeners.iter().flatten();
-        let is_named = |listener: &Listener| {
-            listener.token == token && matches!(listener.on, ListenOn::Tls(_))
+        let is_open = |listener: &Listener| {
+            listener.token == token && listener.on.tcp().is_some_and(|(_, mode)| mode != refusing)
         };
-        token == Token::STARTED_TLS || listeners.any(is_named)
+        token == Token::STARTED_TLS || listeners.any(is_open)
     }
 
     /// The listener that would accept a plaintext connection to this address.
@@ -140,7 +148,8 @@ impl<M: Machine> Executor<M> {
             own.port() == address.port() && (own.ip() == address.ip() || own.ip().is_unspecified())
         };
         let mut listeners = self.sockets.listeners.iter().flatten();
-        let found = listeners.find(|own| matches!(own.on, ListenOn::Tcp(at) if covers(at)));
+        let found = listeners
+            .find(|own| matches!(own.on, ListenOn::Tcp(at) | ListenOn::Either(at) if covers(at)));
         found.map(|listener| listener.token)
     }
 
@@ -172,11 +181,12 @@ impl<M: Machine> Executor<M> {
     }
 
     /// Accepts a connection again, with TLS.
-    pub(crate) fn start_tls(&mut self, id: ConnId) {
+    pub(crate) fn start_tls(&mut self, id: ConnId, is_optional: bool) {
         if let Some(fd) = self.take_socket(id)
             && let Ok(peer) = net::peer(&fd)
         {
-            self.begin_handshake(Socket(fd), Side::Server(Token::STARTED_TLS), peer);
+            let side = Side::Server { listener: Token::STARTED_TLS, is_optional };
+            self.begin_handshake(Socket(fd), side, peer);
         }
     }
 
@@ -199,15 +209,17 @@ impl<M: Machine> Executor<M> {
         let token = listener.token;
         let peer = match &listener.on {
             ListenOn::Unix { path, .. } => Peer::Unix { path: path.clone() },
-            ListenOn::Tcp(_) | ListenOn::Tls(_) | ListenOn::Metrics(_) => {
+            ListenOn::Tcp(_) | ListenOn::Tls(_) | ListenOn::Either(_) | ListenOn::Metrics(_) => {
                 net::tune(&fd, self.sockets.keepalive);
                 // The connection is already gone; do not report it.
                 let Ok(peer) = net::peer(&fd) else { return };
                 peer
             }
         };
-        if let ListenOn::Tls(_) = listener.on {
-            return self.begin_handshake(Socket(fd), Side::Server(token), peer);
+        if let ListenOn::Tls(_) | ListenOn::Either(_) = listener.on {
+            let is_optional = matches!(listener.on, ListenOn::Either(_));
+            let side = Side::Server { listener: token, is_optional };
+            return self.begin_handshake(Socket(fd), side, peer);
         }
         let conn = Conn::new(AnyStream::Socket(Socket(fd)), Direction::Incoming);
         if let Some(conn) = self.adopt(conn) {

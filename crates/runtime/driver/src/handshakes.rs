@@ -30,8 +30,8 @@ const WAKER: mio::Token = mio::Token(0);
 
 /// Which side of a connection this process is.
 pub(crate) enum Side {
-    /// Accepted by this listener.
-    Server(Token),
+    /// Accepted by this listener, whose clients may choose plaintext if TLS `is_optional`.
+    Server { listener: Token, is_optional: bool },
     /// Opened by this attempt, with this SNI.
     Client(Token, Option<String>),
 }
@@ -49,7 +49,13 @@ pub(crate) struct Request {
 pub(crate) struct Outcome {
     pub(crate) side: Side,
     pub(crate) peer: Peer,
-    pub(crate) result: io::Result<Box<TlsSocket>>,
+    pub(crate) result: io::Result<Established>,
+}
+
+/// A connection that is ready for the state machine.
+pub(crate) enum Established {
+    Tls(Box<TlsSocket>),
+    Plain(Socket),
 }
 
 /// The driver's handle to the thread, which ends when this is dropped.
@@ -116,13 +122,21 @@ impl Pending {
         self.session.as_ref().map_or(0, |session| session.handshake_bytes())
     }
 
+    /// Whether the client can still choose plaintext.
+    fn is_undecided(&self) -> bool {
+        self.session.is_none()
+            && matches!(self.request.side, Side::Server { is_optional: true, .. })
+    }
+
     fn advance(&mut self, context: &Context) -> io::Result<()> {
+        let is_undecided = self.is_undecided();
         let session = match (&mut self.session, &self.request.side) {
             (Some(session), _) => session,
-            (None, Side::Server(_)) if self.request.socket.is_silent() => {
+            (None, Side::Server { .. }) if self.request.socket.is_silent() => {
                 return Err(ErrorKind::WouldBlock.into());
             }
-            (none, Side::Server(_)) => none.insert(Box::new(context.accept()?)),
+            (None, _) if is_undecided && self.request.socket.begins_in_plaintext() => return Ok(()),
+            (none, Side::Server { .. }) => none.insert(Box::new(context.accept()?)),
             (none, Side::Client(_, sni)) => none.insert(Box::new(context.connect(sni.as_deref())?)),
         };
         session.handshake(&mut self.request.socket)
@@ -232,6 +246,8 @@ impl Worker {
         self.sizes.remove(&(pending.received(), id));
         self.buffered -= pending.received();
         let is_silent = pending.received() == 0;
+        // A pool opens connections that stay silent, whereas a TLS client begins at once.
+        let result = if pending.is_undecided() { Ok(()) } else { result };
         let Pending { request: Request { socket, side, peer, .. }, session, .. } = pending;
         // This fails only if the registration did.
         let _ = self.poll.registry().deregister(&mut SourceFd(&socket.0.as_raw_fd()));
@@ -239,10 +255,13 @@ impl Worker {
             // Like Redis, reset the connection.
             crate::net::set_option(&socket.0, SocketOption::ResetOnClose);
         }
-        let is_incoming = matches!(side, Side::Server(_));
-        let result = result.map(|()| {
-            let session = *session.expect("it has completed");
-            Box::new(TlsSocket { socket, session, peer: peer.clone(), is_incoming })
+        let is_incoming = matches!(side, Side::Server { .. });
+        let result = result.map(|()| match session {
+            Some(session) => {
+                let (session, peer) = (*session, peer.clone());
+                Established::Tls(Box::new(TlsSocket { socket, session, peer, is_incoming }))
+            }
+            None => Established::Plain(socket),
         });
         // A health check connects and closes without sending anything.
         if !(is_silent && is_incoming && result.as_ref().is_err_and(is_hangup)) {
@@ -268,6 +287,7 @@ mod tests {
         handshakes: Handshakes,
         notes: Notifications,
         poll: Poll,
+        is_optional: bool,
     }
 
     impl Bench {
@@ -286,6 +306,7 @@ mod tests {
                 handshakes: Handshakes::start(context, notifier, timeout).unwrap(),
                 notes,
                 poll,
+                is_optional: false,
             }
         }
 
@@ -294,7 +315,8 @@ mod tests {
             let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
             let (accepted, _) = listener.accept().unwrap();
             accepted.set_nonblocking(true).unwrap();
-            let (peer, side) = (crate::net::peer(&accepted).unwrap(), Side::Server(Token(0)));
+            let peer = crate::net::peer(&accepted).unwrap();
+            let side = Side::Server { listener: Token(0), is_optional: self.is_optional };
             let socket = Socket(accepted.into());
             self.handshakes.submit(Request { socket, side, peer, max_pending });
             client
@@ -319,6 +341,13 @@ mod tests {
             client.write_all(sent).unwrap();
             assert_eq!(bench.next_result().unwrap_err().kind(), ErrorKind::TimedOut);
         }
+    }
+
+    #[test]
+    fn a_silent_client_is_accepted_if_tls_is_optional() {
+        let mut bench = Bench { is_optional: true, ..Bench::new(Span::millis(20)) };
+        let _client = bench.connect(10);
+        bench.next_result().unwrap();
     }
 
     #[test]

@@ -26,7 +26,10 @@ pub(crate) fn listener(
 ) -> Result<(OwnedFd, Option<SocketAddr>), Errno> {
     let backlog = i32::try_from(backlog).unwrap_or(i32::MAX);
     match on {
-        ListenOn::Tcp(address) | ListenOn::Tls(address) | ListenOn::Metrics(address) => {
+        ListenOn::Tcp(address)
+        | ListenOn::Tls(address)
+        | ListenOn::Either(address)
+        | ListenOn::Metrics(address) => {
             let fd = socket_with(family(address), SocketType::STREAM, FLAGS, None)?;
             sockopt::set_socket_reuseaddr(&fd, true)?;
             if address.is_ipv6() {

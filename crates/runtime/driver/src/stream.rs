@@ -64,6 +64,14 @@ impl Socket {
         let peeked = rustix::net::recv(&self.0, &mut [0; 1], RecvFlags::PEEK);
         peeked == Err(rustix::io::Errno::AGAIN)
     }
+
+    /// Whether the peer has sent a byte that cannot begin a TLS handshake.
+    pub(crate) fn begins_in_plaintext(&self) -> bool {
+        const HANDSHAKE_RECORD: u8 = 22;
+        let mut first = [HANDSHAKE_RECORD];
+        rustix::net::recv(&self.0, &mut first, RecvFlags::PEEK).is_ok()
+            && first != [HANDSHAKE_RECORD]
+    }
 }
 
 impl io::Read for Socket {

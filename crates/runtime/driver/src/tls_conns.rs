@@ -2,9 +2,9 @@
 
 use crate::conn::{Conn, Direction};
 use crate::executor::Executor;
-use crate::handshakes::{Handshakes, Outcome, Request, Side, is_hangup};
+use crate::handshakes::{Established, Handshakes, Outcome, Request, Side, is_hangup};
 use crate::notifications::Notifier;
-use crate::stream::{AnyStream, Socket, TlsSocket};
+use crate::stream::{AnyStream, Socket};
 use crate::{net, sys};
 use machine::{
     Event, Instant, Job, Level, Machine, NetError, Peer, Span, TURN_CONNS, Ticket, TlsSettings,
@@ -70,7 +70,7 @@ impl<M: Machine> Executor<M> {
         let tls = &mut self.sockets.tls;
         let (direction, timeout, max_pending) = match side {
             Side::Client(..) => (&mut tls.outgoing, OUTGOING_TIMEOUT, usize::MAX),
-            Side::Server(_) => {
+            Side::Server { .. } => {
                 // Handshakes must not take the file descriptors that persistence needs.
                 let files = sys::max_open_files().saturating_sub(sys::SPARE_FILES);
                 let limit = tls.max_connections.min(usize::try_from(files).unwrap_or(usize::MAX));
@@ -98,8 +98,8 @@ impl<M: Machine> Executor<M> {
                 return;
             };
             match (result, side) {
-                (Ok(socket), side) => self.adopt_tls(socket, &side, &peer),
-                (Err(error), Side::Server(_)) => self.log_tls_failure(true, &peer, &error),
+                (Ok(connection), side) => self.adopt_established(connection, &side, &peer),
+                (Err(error), Side::Server { .. }) => self.log_tls_failure(true, &peer, &error),
                 (Err(error), Side::Client(token, _)) => {
                     self.log_tls_failure(false, &peer, &error);
                     self.call(Event::ConnectFailed { token, why: net_error(&error) });
@@ -108,27 +108,41 @@ impl<M: Machine> Executor<M> {
         }
     }
 
-    fn adopt_tls(&mut self, socket: Box<TlsSocket>, side: &Side, peer: &Peer) {
-        if matches!(side, Side::Server(listener) if !self.is_listening_with_tls(*listener)) {
-            return;
-        }
-        let certificate = socket.is_incoming.then(|| socket.session.peer_certificate()).flatten();
-        let direction = if socket.is_incoming { Direction::Incoming } else { Direction::Outgoing };
-        match (self.adopt(Conn::new(AnyStream::Tls(socket), direction)), side) {
+    fn adopt_established(&mut self, connection: Established, side: &Side, peer: &Peer) {
+        let uses_tls = matches!(connection, Established::Tls(_));
+        let (direction, chose_tls) = match *side {
+            Side::Server { listener, .. } if !self.accepts(listener, uses_tls) => return,
+            Side::Server { is_optional, .. } => {
+                (Direction::Incoming, is_optional.then_some(uses_tls))
+            }
+            Side::Client(..) => (Direction::Outgoing, None),
+        };
+        let (certificate, stream) = match connection {
+            Established::Plain(socket) => (None, AnyStream::Socket(socket)),
+            Established::Tls(socket) => {
+                let certificate = socket.is_incoming.then(|| socket.session.peer_certificate());
+                (certificate.flatten(), AnyStream::Tls(socket))
+            }
+        };
+        match (self.adopt(Conn::new(stream, direction)), side) {
             (Some(conn), _) => {
                 // The session may hold input that arrived with the end of the handshake.
                 self.read_again(conn);
                 self.out.set_client_certificate(certificate);
+                self.out.set_chose_tls(chose_tls);
                 match *side {
-                    Side::Server(listener) => self.call(Event::Accepted { conn, listener, peer }),
+                    Side::Server { listener, .. } => {
+                        self.call(Event::Accepted { conn, listener, peer })
+                    }
                     Side::Client(token, _) => self.report_connected(conn, token, peer),
                 }
                 self.out.set_client_certificate(None);
+                self.out.set_chose_tls(None);
             }
             (None, &Side::Client(token, _)) => {
                 self.call(Event::ConnectFailed { token, why: NetError::Other(0) });
             }
-            (None, Side::Server(_)) => {}
+            (None, Side::Server { .. }) => {}
         }
     }
 

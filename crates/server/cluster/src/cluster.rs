@@ -339,6 +339,7 @@ impl Cluster {
     /// Applies changed directives. The bind address, bus port and config file stay as they are.
     fn apply_config(&mut self, now: Now, config: Config, out: &mut Out) {
         let old = core::mem::take(&mut self.config);
+        let old_mode = old.tls_mode();
         self.config = Config {
             bind: old.bind,
             bus_port: old.bus_port,
@@ -346,7 +347,11 @@ impl Cluster {
             ..config
         };
         if self.config.transport.tls != old.transport.tls {
-            self.switch_transport(out);
+            self.switch_transport();
+        }
+        if self.config.tls_mode() != old_mode {
+            let (token, mode) = (crate::bus::LISTENER, self.config.tls_mode());
+            out.act(machine::Action::SetTlsMode { token, mode });
         }
         if self.config.is_declared && !old.is_declared {
             self.authenticate_open_links(now, out);

@@ -168,3 +168,16 @@ pub struct Setup {
     /// The data plane's mailbox address.
     pub node: Address,
 }
+
+impl Config {
+    /// Which peers the bus accepts. It lets them choose while the client port does.
+    pub(crate) fn tls_mode(&self) -> machine::TlsMode {
+        match self.transport.tls {
+            _ if self.port > 0 && self.port == self.transport.tls_port => {
+                machine::TlsMode::Optional
+            }
+            true => machine::TlsMode::Required,
+            false => machine::TlsMode::Off,
+        }
+    }
+}

@@ -2,7 +2,7 @@
 
 use super::field::Text;
 use super::{Config, ConfigError, kind};
-use machine::{ClientAuth, TlsSettings};
+use machine::{ClientAuth, TlsMode, TlsSettings};
 use session::tls::CertificateUser;
 
 /// The `tls-*` directives.
@@ -69,6 +69,12 @@ impl Config {
         if self.repl.announce_port == 0 { self.replication_port() } else { self.repl.announce_port }
     }
 
+    /// Whether `port` and `tls-port` are one port, on which each client chooses. All other ports
+    /// of the server then let their clients choose too.
+    pub fn is_tls_optional(&self) -> bool {
+        self.port > 0 && self.port == self.tls.port
+    }
+
     /// The client ports that are open, each with whether it uses TLS.
     pub fn client_ports(&self) -> impl Iterator<Item = (u16, bool)> + use<> {
         [(self.port, false), (self.tls.port, true)].into_iter().filter(|(port, _)| *port > 0)
@@ -80,7 +86,12 @@ impl Config {
         let tls_only = self.port == 0 && self.tls.port > 0;
         let connects_with_tls = tls_only || self.tls.cluster;
         let node_port = if connects_with_tls { self.tls.port } else { self.port };
-        connector::ProxyTransport { listens_with_tls: tls_only, connects_with_tls, node_port }
+        let listener = match tls_only {
+            true => TlsMode::Required,
+            false if self.is_tls_optional() => TlsMode::Optional,
+            false => TlsMode::Off,
+        };
+        connector::ProxyTransport { listener, connects_with_tls, node_port }
     }
 }
 

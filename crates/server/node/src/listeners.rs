@@ -3,7 +3,7 @@
 
 use config::{Change, Config, ConfigSet};
 use core::net::{IpAddr, SocketAddr};
-use machine::{Action, ConnId, Level, ListenOn, NetError, Out, Token};
+use machine::{Action, ConnId, Level, ListenOn, NetError, Out, TlsMode, Token};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How a failure to bind is handled.
@@ -29,9 +29,16 @@ enum BindAddress {
 /// What a socket serves.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Service {
-    Plain,
-    Tls,
+    Clients(TlsMode),
     Metrics,
+}
+
+impl Listener {
+    /// Whether one socket can serve as both, because they differ at most in their use of TLS.
+    fn shares_socket(&self, other: &Listener) -> bool {
+        self.address == other.address
+            && (self.service == Service::Metrics) == (other.service == Service::Metrics)
+    }
 }
 
 /// One listening socket.
@@ -89,7 +96,9 @@ impl Listeners {
 
     /// Whether a listener's clients use TLS.
     pub(crate) fn uses_tls(&self, token: Token) -> bool {
-        self.by_token.get(&token.0).is_some_and(|listener| listener.service == Service::Tls)
+        self.by_token
+            .get(&token.0)
+            .is_some_and(|listener| listener.service == Service::Clients(TlsMode::Required))
     }
 
     /// Whether a CONFIG SET waits for sockets.
@@ -117,19 +126,19 @@ fn configured_listeners(config: &Config) -> Vec<Listener> {
             Listener { address: place, service, need, is_listening: false }
         })
     };
+    let is_optional = config.is_tls_optional();
     // The metrics port is first, so that the server does not report readiness before it fails.
     let ports = [
         (config.process.system.metrics_port, Service::Metrics),
-        (config.port, Service::Plain),
-        (config.tls.port, Service::Tls),
+        (config.port, Service::Clients(if is_optional { TlsMode::Optional } else { TlsMode::Off })),
+        (if is_optional { 0 } else { config.tls.port }, Service::Clients(TlsMode::Required)),
     ];
     ports.into_iter().filter(|(port, _)| *port > 0).flat_map(on_port).collect()
 }
 
 fn listen_on(address: SocketAddr, service: Service) -> ListenOn {
     match service {
-        Service::Plain => ListenOn::Tcp(address),
-        Service::Tls => ListenOn::Tls(address),
+        Service::Clients(mode) => mode.at(address),
         Service::Metrics => ListenOn::Metrics(address),
     }
 }
@@ -160,7 +169,7 @@ impl Listeners {
         if !config.process.unixsocket.is_empty() {
             let listener = Listener {
                 address: BindAddress::Unix,
-                service: Service::Plain,
+                service: Service::Clients(TlsMode::Off),
                 need: BindPolicy::Required,
                 is_listening: false,
             };
@@ -270,8 +279,8 @@ impl Listeners {
         self.failed = true;
         if let BindAddress::At(_) | BindAddress::Named(..) = listener.address {
             let (port, kind) = match listener.service {
-                Service::Plain => (config.port, "tcp"),
-                Service::Tls => (config.tls.port, "tls"),
+                Service::Clients(TlsMode::Required) => (config.tls.port, "tls"),
+                Service::Clients(_) => (config.port, "tcp"),
                 Service::Metrics => (config.process.system.metrics_port, "metrics-port"),
             };
             let text = format_args!("Failed listening on port {port} ({kind}), aborting.");
@@ -308,9 +317,7 @@ impl Listeners {
         let wanted = configured_listeners(config);
         let mut closed = Vec::new();
         let gone = |listener: &Listener| {
-            let stays = wanted.iter().any(|other| {
-                other.address == listener.address && other.service == listener.service
-            });
+            let stays = wanted.iter().any(|other| other.shares_socket(listener));
             !stays && listener.address != BindAddress::Unix
         };
         // Close first: a wildcard address would keep specific addresses from being bound.
@@ -321,15 +328,9 @@ impl Listeners {
             }
             !gone(listener)
         });
-        let standing: Vec<_> = self
-            .by_token
-            .values()
-            .map(|listener| (listener.address.clone(), listener.service))
-            .collect();
-        let new = wanted
-            .into_iter()
-            .filter(|listener| !standing.contains(&(listener.address.clone(), listener.service)));
-        let opened: Vec<Token> = new.map(|new| self.open(new, old, out)).collect();
+        let mut new = wanted;
+        new.retain(|listener| !self.by_token.values().any(|open| open.shares_socket(listener)));
+        let opened: Vec<Token> = new.into_iter().map(|new| self.open(new, old, out)).collect();
         if opened.is_empty() {
             return Ok(false);
         }
@@ -337,6 +338,19 @@ impl Listeners {
         let failed = false;
         self.rebind = Some(Rebind { conn, changes, directive, closed, opened, waiting, failed });
         Ok(true)
+    }
+
+    /// Applies a change of TLS to the sockets that have stayed open.
+    pub(crate) fn set_tls_modes(&mut self, config: &Config, out: &mut Out) {
+        for wanted in configured_listeners(config) {
+            let Service::Clients(mode) = wanted.service else { continue };
+            for (token, open) in &mut self.by_token {
+                if open.shares_socket(&wanted) && open.service != wanted.service {
+                    open.service = wanted.service;
+                    out.act(Action::SetTlsMode { token: Token(*token), mode });
+                }
+            }
+        }
     }
 
     /// Records one socket's result. Returns the result of the rebind if no more are pending.

@@ -47,6 +47,8 @@ pub(crate) struct PrimaryLink {
     /// When this process last received data on an established link.
     last_contact: Option<Instant>,
     has_changed_shard: bool,
+    /// The link was opened before `tls-replication` changed.
+    has_outdated_transport: bool,
     /// When the primary last closed an established link.
     closed_by_primary: Option<Instant>,
     /// `master_refused`: why the last full resync was declined.
@@ -254,6 +256,16 @@ impl PrimaryLink {
         let before = link.awaits_psync_reply();
         let (taken, notice) = link.received(bytes, link_options, resume_from, now, out);
         (taken, notice, link.awaits_psync_reply() && !before)
+    }
+
+    /// Records that `tls-replication` has changed, although the primary's port has not.
+    pub(crate) fn outdate_transport(&mut self) {
+        self.has_outdated_transport = true;
+    }
+
+    /// Returns true once after that.
+    pub(crate) fn take_outdated_transport(&mut self) -> bool {
+        std::mem::take(&mut self.has_outdated_transport)
     }
 
     /// Ends the connection, and tries again later.

@@ -244,6 +244,7 @@ impl Following {
         let (listens, connects) = (config.listens_with_tls, config.connects_with_tls);
         let tls = RouteTls::Separate { listens, connects };
         let route = ReplicaSetRoute {
+            is_tls_optional: false,
             read_port: 0,
             prefers_replica: config.replicas.is_default,
             replica: self.replica.clone(),

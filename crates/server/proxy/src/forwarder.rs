@@ -279,9 +279,13 @@ impl Forwarder {
         if target.port == 0 {
             return self.reschedule(conn, late);
         }
-        if waiting.is_new && decrypts {
+        let is_optional = self.replica_set.as_ref().is_some_and(|route| route.is_tls_optional);
+        if waiting.is_new && (decrypts || is_optional) {
             self.forget(conn);
-            return out.act(Action::StartTls { conn });
+            return out.act(Action::StartTls { conn, is_optional });
+        }
+        if let Some(route) = &self.replica_set {
+            waiting.client.transport.follow(&route.tls);
         }
         let source = source_for(&waiting.client, target, waiting.over_loopback, self.source);
         let target = target.clone();

@@ -147,6 +147,19 @@ impl Greeting {
     }
 }
 
+impl Transport {
+    /// Follows a change of `tls-replication` since the client has connected.
+    pub(crate) fn follow(&mut self, tls: &RouteTls) {
+        match (&self, tls) {
+            (_, RouteTls::Off) => *self = Transport::Plain,
+            (Transport::Plain, RouteTls::Decrypt | RouteTls::DecryptWithUsers(_)) => {
+                *self = Transport::Decrypted(None);
+            }
+            _ => {}
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -393,6 +393,7 @@ impl Bench {
     /// Its route leads to a replica set, and it has connected one client.
     fn into_replica_set(mut self) -> Self {
         let route = ReplicaSetRoute {
+            is_tls_optional: false,
             read_port: 0,
             prefers_replica: false,
             replica: None,

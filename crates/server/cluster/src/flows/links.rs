@@ -8,9 +8,7 @@ use crate::detection::Busy;
 use crate::members::{LinkState, MemberKey};
 use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
-use machine::{
-    Action, CloseReason, ConnId, Instant, Level, ListenOn, NetError, Now, Out, Peer, Span, Token,
-};
+use machine::{Action, CloseReason, ConnId, Instant, Level, NetError, Now, Out, Peer, Span, Token};
 use wire::bus::{
     Body, BusError, Header, HeartbeatKind, Packet, decode, encode, flag, frame, is_light,
     packet_flag, packet_type,
@@ -40,7 +38,7 @@ impl Cluster {
 impl Cluster {
     pub(crate) fn listen(&self, out: &mut Out) {
         let at = SocketAddr::new(self.config.bind, self.config.bus_port);
-        let on = if self.config.transport.tls { ListenOn::Tls(at) } else { ListenOn::Tcp(at) };
+        let on = self.config.tls_mode().at(at);
         out.act(Action::Listen { token: LISTENER, on, backlog: BACKLOG });
     }
 
@@ -75,7 +73,8 @@ impl Cluster {
             return out.close(conn);
         }
         self.links.unidentified.push(conn);
-        self.links.open.insert(conn, Link::new(now, None, peer, self.config.transport.tls));
+        let uses_tls = out.chose_tls().unwrap_or(self.config.transport.tls);
+        self.links.open.insert(conn, Link::new(now, None, peer, uses_tls));
     }
 
     /// Records the peer of an inbound link. On a PING, closes that peer's older inbound links: they

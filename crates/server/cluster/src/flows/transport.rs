@@ -5,17 +5,17 @@
 //! port that has the transport of its link, so both ends agree on the ports meanwhile.
 
 use crate::NodeId;
-use crate::bus::{LISTENER, Probe};
+use crate::bus::Probe;
 use crate::cluster::Cluster;
 use crate::members::{Member, MemberKey, NodeAddress};
 use alloc::vec::Vec;
 use core::mem::swap;
-use machine::{Action, ConnId, Now, Out};
+use machine::{ConnId, Now, Out};
 use wire::bus::{Body, Packet};
 
 impl Cluster {
     /// Applies a change of `tls-cluster`.
-    pub(crate) fn switch_transport(&mut self, out: &mut Out) {
+    pub(crate) fn switch_transport(&mut self) {
         for key in self.members.keys() {
             let Some(member) = self.members.get_mut(key) else { continue };
             let mut address = member.address().clone();
@@ -24,11 +24,6 @@ impl Cluster {
         }
         self.links.abandon_attempts(None);
         self.view.dirty = true;
-        // Before the cron has started, there is no listener yet.
-        if self.has_begun() {
-            out.act(Action::Unlisten { token: LISTENER });
-            self.listen(out);
-        }
     }
 
     pub(crate) fn is_outdated(&self, conn: ConnId) -> bool {

@@ -74,6 +74,9 @@ impl Node {
         if self.holds_link() || self.role.is_primary() {
             return;
         }
+        if self.primary_link.take_outdated_transport() {
+            self.drop_link(now, out);
+        }
         let (link_options, reached) = (self.link_options(), self.ack_offsets());
         if self.primary_link.tick(
             &link_options,

@@ -45,10 +45,19 @@ impl Node {
         let other_user_limits = config.clients.user_limits != old.user_limits;
         let other_log = config.aof.on != self.config.aof.on;
         let other_score = config.process.system.oom != self.config.process.system.oom;
+        let was_tls_optional = self.config.is_tls_optional();
+        let other_transport = config.tls.replication != self.config.tls.replication;
+        if was_tls_optional && other_transport && self.role.is_replicating() {
+            self.primary_link.outdate_transport();
+        }
         let changed = limit != std::mem::replace(&mut self.config, config).memory.limit;
         self.config.repl_backlog_size = self.config.repl_backlog_size.max(MIN_BACKLOG);
         if !self.config.clients.standby {
             self.replays.set_mirror(None, out);
+        }
+        self.listeners.set_tls_modes(&self.config, out);
+        if was_tls_optional && self.config.client_ports().count() == 1 {
+            self.close_other_transport(out);
         }
         self.set_slow_ticks();
         self.apply_memory_config(changed, out);
@@ -68,6 +77,21 @@ impl Node {
         }
         if other_score {
             self.adjust_oom(out);
+        }
+    }
+
+    /// TLS is no longer optional. The other servers and the proxies reconnect, so that none of
+    /// their earlier connections goes on carrying data in plaintext.
+    fn close_other_transport(&mut self, out: &mut Out) {
+        let is_required = self.config.port == 0;
+        let others = self.sessions.iter().filter(|session| session.modes.tls != is_required);
+        for conn in Vec::from_iter(others.map(|session| session.conn)) {
+            match self.sessions.get_mut(conn) {
+                Some(session) if matches!(session.peer, machine::Peer::Unix { .. }) => {
+                    session.modes.tls = is_required;
+                }
+                _ => self.retire_client(conn, out),
+            }
         }
     }
 

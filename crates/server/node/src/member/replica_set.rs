@@ -8,7 +8,7 @@ use cluster::NodeId;
 use connector::{ReplicaSetRoute, RouteTls};
 use deployment::Report;
 use lossless::Address;
-use machine::{Instant, Level, Now, Out};
+use machine::{ConnId, Instant, Level, Now, Out};
 use replication::Target;
 use session::tls::CertificateUser;
 use session::{Awaited, Session, Topic};
@@ -126,14 +126,19 @@ impl Node {
     fn route_clients(&mut self, now: Now, out: &mut Out) {
         let primary = self.primary_for_clients(now.mono);
         let port = self.config.cluster.ports.proxy;
-        let uses_tls = self.config.replication_port() != self.config.port;
+        let uses_tls = self.config.tls.replication && self.config.tls.port > 0;
         if port != 0 {
             let read_port = self.config.cluster.ports.proxy_read;
             let (replica, tls) = (self.nearest_replica(now.mono), self.route_tls(uses_tls));
-            self.member
-                .get_mut()
-                .proxy_route
-                .describe(ReplicaSetRoute { read_port, prefers_replica: false, replica, tls }, out);
+            let is_tls_optional = self.config.is_tls_optional();
+            let route = ReplicaSetRoute {
+                read_port,
+                prefers_replica: false,
+                replica,
+                tls,
+                is_tls_optional,
+            };
+            self.member.get_mut().proxy_route.describe(route, out);
         }
         let name = &self.config.deployment.name;
         let private_only = self.config.admission.is_private_only();
@@ -271,20 +276,25 @@ impl Node {
         let clients =
             self.sessions.iter().filter(|session| session.resumable.is_some() || !stays(session));
         for conn in Vec::from_iter(clients.map(|session| session.conn)) {
-            if let Some(session) = self.sessions.get_mut(conn) {
-                retire(session);
-                // PUBLISH must not count a subscriber that has moved to the new primary.
-                self.subscriptions.leave(session);
-            }
-            // Job workers reconnect after a disconnect, but exit after an error.
-            self.blocking.forget(conn);
-            self.waits.forget(conn);
-            // The replies that a client has been sent are final, unless they wait for a commit.
-            if out.awaits_commit(conn) {
-                out.close(conn);
-            } else {
-                out.close_after_flush(conn);
-            }
+            self.retire_client(conn, out);
+        }
+    }
+
+    /// Ends a connection in such a way that a proxy continues its client on another.
+    pub(crate) fn retire_client(&mut self, conn: ConnId, out: &mut Out) {
+        if let Some(session) = self.sessions.get_mut(conn) {
+            retire(session);
+            // PUBLISH must not count a subscriber that has moved to the new primary.
+            self.subscriptions.leave(session);
+        }
+        // Job workers reconnect after a disconnect, but exit after an error.
+        self.blocking.forget(conn);
+        self.waits.forget(conn);
+        // The replies that a client has been sent are final, unless they wait for a commit.
+        if out.awaits_commit(conn) {
+            out.close(conn);
+        } else {
+            out.close_after_flush(conn);
         }
     }
 }

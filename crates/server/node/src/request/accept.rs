@@ -37,7 +37,7 @@ impl Node {
             }
             self.note_login(&mut session, now);
             // A client of the Unix socket needs ports that the other nodes have.
-            session.modes.tls = self.listeners.uses_tls(listener)
+            session.modes.tls = out.chose_tls().unwrap_or(self.listeners.uses_tls(listener))
                 || self.config.port == 0 && self.config.tls.port > 0
                 || listener == Token::IN_PROCESS && self.config.proxy_transport().connects_with_tls;
             self.note_identity(&mut session, out);

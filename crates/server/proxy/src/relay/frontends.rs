@@ -122,6 +122,20 @@ impl Frontends {
         }
     }
 
+    /// Changes the ports of the first frontend without closing them.
+    pub(crate) fn set_tls_mode(&mut self, mode: machine::TlsMode, out: &mut Out) {
+        let mut frontend = self[0].clone();
+        frontend.listen.iter_mut().for_each(|(on, _)| on.set_tls_mode(mode));
+        if frontend.listen == self[0].listen {
+            return;
+        }
+        self.set(0, frontend);
+        for (&token, listener) in &mut self.listeners {
+            listener.on.set_tls_mode(mode);
+            out.act(Action::SetTlsMode { token, mode });
+        }
+    }
+
     fn listen(&mut self, front: u16, frontend: &Frontend, out: &mut Out) {
         for (on, is_required) in frontend.listen.iter().cloned() {
             self.total_listeners += 1;
@@ -153,7 +167,10 @@ impl Frontends {
             return;
         }
         let on = match listener.on {
-            ListenOn::Tcp(at) | ListenOn::Tls(at) | ListenOn::Metrics(at) => at.to_string(),
+            ListenOn::Tcp(at)
+            | ListenOn::Tls(at)
+            | ListenOn::Either(at)
+            | ListenOn::Metrics(at) => at.to_string(),
             ListenOn::Unix { path, .. } => path,
         };
         out.log(Level::Warning, format_args!("Listening on {on} failed: {why}"));

@@ -5,7 +5,7 @@ use crate::pools::Pool;
 use crate::relay::config::{BackendConfig, Frontend, Seeds};
 use crate::relay::login::Login;
 use connector::ProxyTransport;
-use machine::{Level, ListenOn, Out};
+use machine::{Level, Out};
 
 impl Relay {
     /// Opens a frontend, and returns its index.
@@ -55,14 +55,7 @@ impl Relay {
         if let Some(cluster) = self.backends[0].cluster_mut() {
             cluster.set_seed_port(transport.node_port);
         }
-        let mut frontend = self.frontends[0].clone();
-        let listen_on = if transport.listens_with_tls { ListenOn::Tls } else { ListenOn::Tcp };
-        for (on, _) in &mut frontend.listen {
-            if let ListenOn::Tcp(address) | ListenOn::Tls(address) = *on {
-                *on = listen_on(address);
-            }
-        }
-        self.replace(0, frontend, out);
+        self.frontends.set_tls_mode(transport.listener, out);
     }
 
     fn replace(&mut self, front: u16, frontend: Frontend, out: &mut Out) {
