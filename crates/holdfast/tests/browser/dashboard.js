@@ -7,6 +7,7 @@
 
 const assert = require("assert/strict");
 const { openPage, saveScreenshots, step, whileNarrow, withBrowser } = require("./harness");
+const { button, confirmPlan, jobSucceeds, shows } = require("./page");
 
 const [chromium, url, htmlKey, htmlClient, ...nodes] = process.argv.slice(2);
 const [bareUrl, token] = url.split("#token=");
@@ -141,6 +142,13 @@ async function movesSlots(page) {
   await button(page, "Move slots").click();
   await page.locator("[name=from]").selectOption(nodes[2]);
   await page.locator("[name=to]").selectOption(nodes[3]);
+  await page.getByLabel("Number of slots").fill("5461");
+  await button(page, "Show plan").click();
+  await shows(page.locator("#action-dialog pre"), "its shard is dissolved");
+  await button(page, "Cancel").click();
+  await button(page, "Move slots").click();
+  await page.locator("[name=from]").selectOption(nodes[2]);
+  await page.locator("[name=to]").selectOption(nodes[3]);
   await page.getByLabel("Number of slots").fill("200");
   // The dialog and its values outlast a refresh.
   await refreshed(page);
@@ -205,34 +213,10 @@ async function showsALostConnection(page) {
   assert.ok(await button(page, "Fail over").isDisabled());
 }
 
-/** Requests the plan of the open dialog, expects these texts in it, and confirms it. */
-async function confirmPlan(page, ...texts) {
-  await button(page, "Show plan").click();
-  await shows(page.locator("#action-dialog pre"), ...texts);
-  await button(page, "Confirm and run").click();
-  await page.locator("#action-dialog").waitFor({ state: "hidden" });
-}
-
-/** Dismisses the job, so that the next one is not confused with it. */
-async function jobSucceeds(page) {
-  await button(page, "Dismiss").waitFor();
-  assert.equal(await page.locator("#job").getByRole("status").innerText(), "Done");
-  await button(page, "Dismiss").click();
-}
-
-/** Waits until a visible match of `locator` contains all of these texts. */
-function shows(locator, ...texts) {
-  return texts.reduce((matches, hasText) => matches.filter({ hasText }), locator).first().waitFor();
-}
-
 /** Waits until the page has rendered a later state. */
 async function refreshed(page) {
   const header = page.locator("#deployment");
   await header.filter({ hasNotText: await header.textContent() }).waitFor();
-}
-
-function button(page, name) {
-  return page.getByRole("button", { name, exact: true });
 }
 
 function row(page, index) {

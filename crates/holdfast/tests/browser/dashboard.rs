@@ -1,19 +1,21 @@
 //! The dashboard in Chromium, through a crash, a manual failover and a reshard.
 //!
-//! `dashboard.js` drives the page and prints the name of each step that needs the servers. With
+//! A script drives the page and prints the name of each step that needs the servers. With
 //! `DASHBOARD_SCREENSHOTS=DIRECTORY` it saves light, dark and narrow screenshots there.
 
 use crate::applications::modules;
 use crate::support::admin::Nodes;
-use crate::support::dashboard::Page;
+use crate::support::dashboard::{Page, local};
 use crate::support::lossless_tools::lossless;
+use rustix::process::Signal;
 use std::process::Command;
 use testkit::client::Client;
+use testkit::deployment::Deployment;
 use testkit::peers::on_path;
 use testkit::{Program, Script, TIMEOUT, TestDir, wait_until};
 
 const PLAYWRIGHT: &str = "playwright-core@1.66.1";
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/browser/dashboard.js");
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/browser");
 const KEYS: u32 = 1000;
 
 /// The hash tag puts the key on node 2.
@@ -26,8 +28,9 @@ fn the_dashboard_shows_failovers_and_runs_actions() {
     log_html_as_slow(&nodes);
     let dir = TestDir::new();
     let (mut dashboard, page) = Page::start(&dir, nodes.port, &["--actions"]);
-    let url = format!("http://{}/#token={}", page.address, page.token);
-    let mut browser = start_browser(&url, &nodes);
+    let names = [HTML_KEY, HTML_CLIENT].map(String::from).into_iter();
+    let mut browser =
+        start_browser("dashboard.js", &page, names.chain((0..7).map(|index| nodes.at(index))));
 
     // Node 0 is the dashboard's seed.
     step(&mut browser, "kill node 0", || nodes.nodes[0].process.kill());
@@ -51,6 +54,29 @@ fn the_dashboard_shows_failovers_and_runs_actions() {
     });
     step(&mut browser, "kill node 5", || nodes.nodes[5].process.kill());
     step(&mut browser, "kill the dashboard", || dashboard.kill());
+    assert!(browser.process.wait().success());
+}
+
+#[test]
+fn the_dashboard_tells_the_truth_about_a_replica_set() {
+    let mut set = Deployment::declare_without_password(3, "").try_start().unwrap();
+    let order = [0, 1, 2].map(|offset| (set.primary() + offset) % 3);
+    Client::connect(set.proxy(0)).ok("SET 用户:42 value");
+    let dir = TestDir::new();
+    let (_dashboard, page) = Page::start(&dir, set.proxy(order[1]), &["--actions"]);
+    let ports = [order.map(|index| set.servers[index].port), order.map(|index| set.proxy(index))];
+    let addresses = ports.into_iter().flatten().map(local);
+    let mut browser = start_browser("replica-set.js", &page, addresses);
+    let resume = || {
+        set.signal(&order, Signal::CONT);
+        set.settle();
+    };
+    step(&mut browser, "stall the primary", || set.signal(&order[..1], Signal::STOP));
+    step(&mut browser, "resume all", resume);
+    step(&mut browser, "settle", || set.settle());
+    step(&mut browser, "stall server 1", || set.signal(&order[1..2], Signal::STOP));
+    step(&mut browser, "resume all", resume);
+    step(&mut browser, "kill all", || set.kill_all());
     assert!(browser.process.wait().success());
 }
 
@@ -95,11 +121,11 @@ fn log_html_as_slow(nodes: &Nodes) {
     assert_eq!(client.line("CONFIG SET slowlog-log-slower-than -1"), "+OK");
 }
 
-fn start_browser(url: &str, nodes: &Nodes) -> Script {
+fn start_browser(script: &str, page: &Page, arguments: impl Iterator<Item = String>) -> Script {
     let chromium = on_path("chromium").expect("chromium is in PATH");
     let mut command = Command::new("node");
-    command.env("NODE_PATH", modules(PLAYWRIGHT)).arg(SCRIPT).arg(chromium);
-    command.args([url, HTML_KEY, HTML_CLIENT]).args((0..7).map(|index| nodes.at(index)));
+    command.env("NODE_PATH", modules(PLAYWRIGHT)).arg(format!("{SCRIPTS}/{script}")).arg(chromium);
+    command.arg(format!("http://{}/#token={}", page.address, page.token)).args(arguments);
     Script::start(&mut command).expect("node starts")
 }
 

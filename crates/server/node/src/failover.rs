@@ -28,6 +28,7 @@ pub(crate) struct Failover {
     phase: Phase,
     /// The replica to promote. `None`: the first one to catch up.
     target: Option<Target>,
+    began: Option<Instant>,
     until: Option<Instant>,
     /// On timeout, fail over anyway.
     force: bool,
@@ -164,7 +165,7 @@ impl Failover {
         let until =
             request.timeout.map(|millis| now + Span::millis(millis.min(u64::MAX / 4_000_000)));
         let (phase, force) = (Phase::Waiting, request.force);
-        *self = Failover { phase, target, until, force, ..Failover::default() };
+        *self = Failover { phase, target, began: Some(now), until, force, ..Failover::default() };
         Ok(())
     }
 
@@ -235,6 +236,11 @@ impl Failover {
             return FailoverStep::Wait;
         }
         FailoverStep::Abort("Failover target rejected psync request")
+    }
+
+    /// When writes were paused.
+    pub(crate) fn began(&self) -> Option<Instant> {
+        self.began
     }
 
     /// Handles an accepted PSYNC. Returns whether that completes a failover.

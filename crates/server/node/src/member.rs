@@ -86,6 +86,8 @@ struct Member {
 
     // Lossless mode.
     lossless: LosslessMode,
+    /// When the witnesses last reported that another server held the lease.
+    other_lease_seen: Option<Instant>,
     held: HeldReplies,
     witness: WitnessService,
     replica_reads: ReplicaReads,
@@ -152,6 +154,7 @@ impl Member {
             manager: Manager::new(Rng::new(seed.rotate_left(41)).next_u64()),
             reliance: None,
             lossless: LosslessMode::new(seed.rotate_left(17)),
+            other_lease_seen: None,
             held: HeldReplies::default(),
             witness: WitnessService::new(path, file_ids.next(), submit, Rng::new(!seed).next_u64()),
             replica_reads: ReplicaReads::new(lossless::ProcessId(seed)),

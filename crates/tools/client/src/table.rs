@@ -23,6 +23,17 @@ pub fn sections(sections: &[(&str, Vec<String>)]) -> String {
     sections.iter().filter(|(_, lines)| !lines.is_empty()).map(section).collect()
 }
 
+/// A key or another name as text. Only control characters, backslashes and bytes that are not
+/// UTF-8 are escaped.
+pub fn readable(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    for chunk in bytes.utf8_chunks() {
+        text += &wire::words::one_line(&chunk.valid().replace('\\', "\\\\"));
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    text
+}
+
 /// Formats a progress bar.
 pub fn bar(done: usize, total: usize) -> String {
     const WIDTH: usize = 30;
@@ -33,4 +44,13 @@ pub fn bar(done: usize, total: usize) -> String {
 /// A count with its noun, such as `2 keys`.
 pub fn plural(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_name_keeps_its_letters_and_cannot_control_the_terminal() {
+        let name = ["用户:42 ".as_bytes(), b"\x1b\n\\\xff"].concat();
+        assert_eq!(super::readable(&name), r"用户:42 \u{1b}\n\\\xff");
+    }
 }

@@ -1,4 +1,5 @@
-// The top of the page: the deployment's name, the action buttons and the connection banner.
+// The top of the page: the deployment's name and addresses, the action buttons and the
+// connection banner.
 
 import { ACTIONS } from "./actions.js";
 import { Unauthorized } from "./api.js";
@@ -9,14 +10,26 @@ import { icon } from "./widgets.js";
 
 /** @typedef {import("./types.js").State} State */
 
-const KINDS = { cluster: "Cluster", sentinel: "Sentinel", replication: "Replication" };
+/** The most addresses for applications that are named. */
+const SHOWN_ADDRESSES = 3;
 
 /** @param {State} state */
-export function deploymentView({ kind, seed, time, nodes }) {
+export function deploymentView({ overview: { title, primary }, seed, time, error }) {
   return [
-    nodes.length > 0 && h("strong", {}, `${KINDS[kind]} `),
-    seed,
+    h("strong", {}, error ? seed : title),
+    primary && ` · primary ${primary}`,
     h("span", { class: "note" }, ` · updated ${clock(time)}`),
+  ];
+}
+
+/** @param {State} state */
+export function entryView({ overview: { entry, addresses } }) {
+  const more = addresses.length - SHOWN_ADDRESSES;
+  return [
+    `Applications connect to ${entry}: `,
+    addresses.slice(0, SHOWN_ADDRESSES).map((address) => [h("code", {}, address), " "]),
+    more > 0 && `and ${more} more`,
+    addresses.length === 0 && "none is reachable",
   ];
 }
 

@@ -7,7 +7,7 @@ import { clientsView } from "./clients.js";
 import { byId, render } from "./dom.js";
 import { failoversView } from "./failovers.js";
 import { plural } from "./format.js";
-import { bannerView, deploymentView, toolbarView } from "./header.js";
+import { bannerView, deploymentView, entryView, toolbarView } from "./header.js";
 import { hostsView } from "./hosts.js";
 import { renderJob, revealJob } from "./job.js";
 import { renderKeys } from "./keys.js";
@@ -81,7 +81,7 @@ function renderPage(state, topology) {
   const open = (/** @type {import("./actions.js").Action} */ action) => {
     openActionDialog(action, state.kind, topology, () => refresh().then(revealJob));
   };
-  document.title = `${health.title} · ${state.seed} · Holdfast`;
+  document.title = `${health.title} · ${state.overview.title} · Holdfast`;
   document.body.classList.toggle("stale", failure !== null);
   document.body.classList.toggle("compact", state.nodes.length > COMPACT_NODES);
   document.body.classList.toggle("no-nodes", state.nodes.length === 0);
@@ -93,6 +93,7 @@ function renderPage(state, topology) {
   render(byId("deployment"), deploymentView(state));
   render(byId("toolbar"), toolbarView(state, failure === null, { enterToken, open }));
   render(byId("summary"), summaryView(health, topology));
+  render(byId("entry"), entryView(state));
   render(byId("risks"), risksView(state));
   render(byId("failovers"), failoversView(state));
   render(byId("lossless"), losslessView(topology.shards));

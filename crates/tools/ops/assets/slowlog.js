@@ -14,7 +14,7 @@ export function slowlogView({ slowlog, time, error }) {
   const headers = ["Time", "Duration", "Node", "Client", "Command"].map((name) =>
     h("th", { scope: "col", class: name === "Duration" && "number" }, name));
   return [
-    heading("Slow log", "all nodes, newest first"),
+    heading("Slow log", "the newest 50 entries, and at most 20 of each node"),
     scrollArea("Slow log", h("table", {},
       h("thead", {}, h("tr", {}, headers)),
       h("tbody", {}, slowlog.map((entry) => entryView(entry, time))))),

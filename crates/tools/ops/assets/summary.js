@@ -51,7 +51,8 @@ export function summaryView(health, { shards, members }) {
   const servers = online.filter((member) => member.role !== "sentinel");
   const primaries = servers.filter((member) => member.role === "primary");
   // In a cluster, a failed or new primary forms a shard that has no slots.
-  const shardCount = shards.filter((shard) => shard.slotCount > 0).length || shards.length;
+  const shardCount = shards.filter((shard) => shard.slotCount > 0 || shard.lossless).length ||
+    shards.length;
   const hosts = new Set(members.map((member) => member.host)).size;
   const hasLimit = servers.length > 0 && servers.every((member) => member.maxmemory);
   const limit = hasLimit ? `of ${format.bytes(total(servers, "maxmemory"))}` : "on all nodes";

@@ -4,6 +4,7 @@
  * @typedef {object} State
  * @property {number} time
  * @property {"cluster" | "sentinel" | "replication"} kind
+ * @property {{title: string, primary: ?string, entry: string, addresses: string[]}} overview
  * @property {string} seed
  * @property {?string} error Why no node can be read.
  * @property {boolean} actions False if the dashboard is read-only.

@@ -18,7 +18,7 @@ pub use history::{Failover, failovers};
 pub use loss::Loss;
 pub(crate) use output::keys_json;
 pub use output::{
-    ClientJson, FailoverJson, LosslessJson, NodeJson, RiskJson, ShardJson, clients_json,
+    ClientJson, FailoverJson, LosslessJson, NodeJson, Overview, RiskJson, ShardJson, clients_json,
     failover_json, lossless_json, lossless_table, node_json, risk_json, risk_lines, shards_json,
 };
 

@@ -103,7 +103,7 @@ impl Shape {
 pub fn run(options: &Options) -> Result<(), Error> {
     let connector = options.connection.connector(TIMEOUT)?;
     let addresses = match resolve(&options.node) {
-        Err(Error::Resolve(host, error)) if options.if_exists && is_unknown_name(&error) => {
+        Err(Error::Resolve(host, _)) if options.if_exists && is_unknown_name(&options.node.0) => {
             println!("The name {host} does not exist, so no server has to give up its data.");
             return Ok(());
         }
@@ -147,9 +147,11 @@ fn resolve(host: &Address) -> Result<Vec<SocketAddr>, Error> {
     Ok(if ipv4.len() >= ipv6.len() { ipv4 } else { ipv6 })
 }
 
-/// Whether DNS has answered, and not failed. The standard library gives only glibc's text for that.
-fn is_unknown_name(error: &io::Error) -> bool {
-    error.to_string().ends_with("Name or service not known")
+/// Whether DNS has answered, and not failed. The standard library does not tell the two apart.
+fn is_unknown_name(host: &str) -> bool {
+    use dns_lookup::LookupErrorKind::{NoData, NoName};
+    dns_lookup::getaddrinfo(Some(host), None, None)
+        .is_err_and(|error| matches!(error.kind(), NoName | NoData))
 }
 
 /// Whether a command has failed because `rename-command` has taken its name.

@@ -69,7 +69,7 @@ pub struct Node {
 /// A primary and the nodes that can replace it.
 #[derive(Clone, Debug, Default)]
 pub struct Shard {
-    /// Its slots, its name among Sentinels, or else the primary's address.
+    /// Its slots, the name of its replica set or among Sentinels, or else the primary's address.
     pub name: String,
     /// Empty outside a cluster.
     pub slots: Slots,
@@ -254,6 +254,11 @@ impl Deployment {
     /// Whether its servers have the `deployment-*` directives.
     pub fn is_declared(&self) -> bool {
         self.nodes.iter().filter_map(|node| node.latest.as_deref()).any(Reading::is_declared)
+    }
+
+    /// The `deployment-name` of its servers.
+    pub fn name(&self) -> Option<&str> {
+        self.nodes.iter().find_map(|node| node.latest.as_deref()?.info.field("deployment_name"))
     }
 
     /// The shards that serve keys.

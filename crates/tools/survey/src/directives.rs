@@ -36,8 +36,10 @@ pub(crate) fn all() -> Vec<&'static str> {
         "maxmemory-clients",
         "metrics-port",
         "no-appendfsync-on-rewrite",
+        "port",
         "proxy-port",
         "tls-cluster",
+        "tls-port",
         "tls-replication",
     ];
     [&SECRETS[..], &PER_SHARD, &PER_CLUSTER, &others, &checklist].concat()

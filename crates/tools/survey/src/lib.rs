@@ -24,7 +24,7 @@ pub use arguments::{SentinelLogin, Target};
 pub use client_load::ClientLoad;
 pub use deployment::{Deployment, Kind, Node, OpenSlot, Role, Shard};
 pub use probe::{Access, explain};
-pub use reading::{Group, Load, Reading, SlowCommand};
+pub use reading::{CLIENT_NAME, Group, Load, Reading, SlowCommand};
 pub use surveyor::Surveyor;
 pub use units::name;
 

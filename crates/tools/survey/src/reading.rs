@@ -14,18 +14,20 @@ use std::time::{Duration, Instant};
 use wire::value::Value;
 
 /// Identifies the connections in CLIENT LIST and in the slow log.
-pub(crate) const CLIENT_NAME: &str = "holdfast-doctor";
+pub const CLIENT_NAME: &str = "holdfast-doctor";
 /// How many slow log entries are read from each node.
 const SLOW_COMMANDS: &str = "20";
 /// Commands that monitoring, replication and slot migration send. They would distort the load.
-const ADMINISTRATIVE: [&str; 14] = [
+const ADMINISTRATIVE: [&str; 16] = [
     "acl",
     "auth",
     "cluster",
     "config",
     "deployment",
     "eventlog",
+    "hotkeys",
     "info",
+    "memory",
     "migrate",
     "ping",
     "psync",
@@ -241,7 +243,11 @@ impl Reading {
             let smoothed = smoothed.unwrap_or(latest);
             smoothed + SMOOTHING * (latest - smoothed)
         });
-        let counter = |name| rate(self.command_total(name), earlier.command_total(name));
+        // The measurement of keys scans them, and asks for the size of each.
+        let counts_scans = !has_run(&["memory|usage"]);
+        let counter = |name| {
+            rate(self.command_total(name, counts_scans), earlier.command_total(name, counts_scans))
+        };
         self.load = Some(Load { commands: counter("calls"), busy_us: counter("usec"), written });
         self.clients = client_load::between(&earlier.info, &self.info, elapsed);
     }
@@ -251,8 +257,11 @@ impl Reading {
         stats.map(|value| number(value, "calls")).fold(0, u64::saturating_add)
     }
 
-    fn command_total(&self, counter: &str) -> u64 {
-        let counts = |name: &str| !ADMINISTRATIVE.contains(&name.split('|').next().unwrap_or(name));
+    fn command_total(&self, counter: &str, counts_scans: bool) -> u64 {
+        let counts = |name: &str| {
+            !ADMINISTRATIVE.contains(&name.split('|').next().unwrap_or(name))
+                && (counts_scans || name != "scan")
+        };
         let commands = self.info.with_prefix("cmdstat_").filter(|(name, _)| counts(name));
         commands.map(|(_, value)| number(value, counter)).fold(0, u64::saturating_add)
     }
@@ -412,6 +421,16 @@ mod tests {
         let mut restarted = reading("b", 9000, 500, 0);
         restarted.compare_with(&second, interval);
         assert!(restarted.load.is_none());
+    }
+
+    #[test]
+    fn measuring_the_keys_is_no_load() {
+        for (others, load) in [("", 5.0), ("cmdstat_memory|usage:calls=999,usec=1\r\n", 0.0)] {
+            let mut later = reading("a", 0, 0, 0);
+            later.info.0 += &format!("cmdstat_scan:calls=5,usec=9\r\n{others}");
+            later.compare_with(&reading("a", 0, 0, 0), Duration::from_secs(1));
+            assert_eq!(later.load.unwrap().commands, load);
+        }
     }
 
     #[test]

@@ -59,7 +59,20 @@ impl Surveyor {
         }
         self.probes.retain(|_, probe| probe.last_known.elapsed() < RETENTION);
         self.samples.retain(|address, _| self.probes.contains_key(address));
+        self.mark_replaced_primaries();
         topology::assemble(&self.seed, &self.samples)
+    }
+
+    /// A stalled primary would otherwise look healthy next to its successor until its timeout.
+    fn mark_replaced_primaries(&mut self) {
+        for (address, _) in self.probes.iter().filter(|(_, probe)| probe.is_busy) {
+            let latest = self.samples.get(address).and_then(|sample| sample.latest.as_deref());
+            if latest.is_some_and(|reading| topology::is_replaced(reading, &self.samples))
+                && let Some(sample) = self.samples.get_mut(address)
+            {
+                sample.error.get_or_insert_with(|| "No reply since it was replaced".into());
+            }
+        }
     }
 
     /// Reads the seed, even if the other nodes of its cluster do not list it.

@@ -6,6 +6,7 @@ mod replication;
 pub use cluster::short;
 
 use crate::deployment::{Deployment, Kind, Node};
+use crate::lossless::Status;
 use crate::reading::Reading;
 use client::Address;
 use std::collections::BTreeMap;
@@ -59,10 +60,22 @@ pub fn assemble(seed: &Address, samples: &Samples) -> Deployment {
     deployment
 }
 
+/// Whether a reading of a serving primary must be out of date, because its shard has a later one.
+pub(crate) fn is_replaced(reading: &Reading, samples: &Samples) -> bool {
+    let serving = |reading: &Reading| Status::read(&reading.info).filter(|own| own.is_serving);
+    let Some(own) = serving(reading) else { return false };
+    let mut others = samples.values().filter_map(Sample::current).filter_map(serving);
+    others.any(|other| other.shard == own.shard && other.term > own.term)
+}
+
 fn kind(seed: &Address, samples: &Samples) -> Kind {
+    let mut readings = samples.values().filter_map(|sample| sample.latest.as_deref());
+    let mut is_listed = || readings.any(|reading| !reading.cluster_nodes.is_empty());
     match samples.get(seed).and_then(|sample| sample.latest.as_deref()) {
         Some(reading) if reading.is_sentinel() => Kind::Sentinel,
         Some(reading) if !reading.cluster_nodes.is_empty() => Kind::Cluster,
+        // A seed that is loading its data may not list its cluster.
+        Some(reading) if reading.info.mode() == "cluster" && is_listed() => Kind::Cluster,
         _ => Kind::Replication,
     }
 }

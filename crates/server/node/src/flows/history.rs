@@ -3,7 +3,7 @@
 use crate::file_owner::FileOwner;
 use crate::node::Node;
 use cluster::message::{FailoverCause, Promotion};
-use machine::{Now, Out};
+use machine::{Instant, Now, Out, Span};
 use replication::{ReplicationId, Target};
 use session::event_log::{self, Entry};
 
@@ -35,7 +35,7 @@ impl Node {
     /// its primary paused writes.
     pub(crate) fn record_requested_promotion(&mut self, cause: FailoverCause, now: Now) {
         if self.role.is_replicating() {
-            let contact = self.primary_link.last_alive().filter(|_| cause != FailoverCause::Manual);
+            let contact = self.last_sign_of_primary().filter(|_| cause != FailoverCause::Manual);
             self.event_log.record(self.promotion(cause, now).with_last_contact(contact, now));
         }
     }
@@ -44,7 +44,7 @@ impl Node {
     pub(super) fn record_cluster_promotion(&mut self, promotion: &Promotion, now: Now) {
         let contact = match promotion.cause {
             FailoverCause::Manual => promotion.last_contact,
-            _ => promotion.last_contact.max(self.primary_link.last_alive()),
+            _ => promotion.last_contact.max(self.last_sign_of_primary()),
         };
         let entry = self.promotion(promotion.cause, now).with_last_contact(contact, now);
         // In lossless mode the witnesses replace the votes.
@@ -52,6 +52,12 @@ impl Node {
         let (votes, quorum) = votes.unzip();
         let entry = entry.with("epoch", promotion.epoch).with_some("votes", votes);
         self.event_log.record(entry.with_some("quorum", quorum));
+    }
+
+    /// An idle primary rarely sends anything to its replicas, but keeps renewing its lease.
+    fn last_sign_of_primary(&self) -> Option<Instant> {
+        let renewal = self.member.last_renewal_by_other(Span::millis(self.config.lossless.lease));
+        self.primary_link.last_alive().max(renewal)
     }
 
     fn promotion(&self, cause: FailoverCause, now: Now) -> Entry {
@@ -62,9 +68,11 @@ impl Node {
             .with_some("slots", self.shard_label())
     }
 
-    /// This primary has become a replica, and still has its own data.
-    pub(super) fn record_demotion(&mut self, now: Now, out: &mut Out) {
+    /// This primary has become a replica, and still has its own data. In a manual failover, it has
+    /// `paused` its writes at that time.
+    pub(super) fn record_demotion(&mut self, paused: Option<Instant>, now: Now, out: &mut Out) {
         let entry = Entry::new("demoted", now).with_some("new-primary", self.primary_address());
+        let entry = entry.with_last_contact(paused, now);
         self.event_log.record(with_position(entry, self.stream.position()));
         self.save_history(now, out);
     }

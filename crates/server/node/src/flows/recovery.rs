@@ -27,7 +27,7 @@ impl Node {
         if self.role.is_replicating() {
             if !self.recovery.starts_as_replica() {
                 // It was replaced while it was loading.
-                self.record_demotion(now, out);
+                self.record_demotion(None, now, out);
             }
             self.recovery.skip(&self.stream, !self.data.keyspace.is_empty());
             self.defer_to_primary(now, out);

@@ -33,7 +33,7 @@ impl Node {
             self.link_to_primary(target, was_primary, now, out);
         } else if was_primary {
             // The source of the copy has been elected meanwhile.
-            self.record_demotion(now, out);
+            self.record_demotion(None, now, out);
             self.defer_to_primary(now, out);
         }
         self.primary_link.expect_node(id);
@@ -64,7 +64,7 @@ impl Node {
         self.prepare_link(target, now, out);
         // While loading the offset is not known yet, and FAILOVER may still be aborted.
         if was_primary && !self.recovery.is_loading() && !self.failover.is_on() {
-            self.record_demotion(now, out);
+            self.record_demotion(None, now, out);
         }
         self.defer_to_primary(now, out);
         self.tick_link(now, out);
@@ -245,8 +245,9 @@ impl Node {
 
     /// Handles an accepted PSYNC, which completes a manual failover.
     pub(super) fn accepted_by_primary(&mut self, now: Now, out: &mut Out) {
+        let paused = self.failover.began();
         if self.failover.done() {
-            self.record_demotion(now, out);
+            self.record_demotion(paused, now, out);
             self.pause.hold(hold::FAILOVER, false);
         }
     }

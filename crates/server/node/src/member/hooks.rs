@@ -20,7 +20,7 @@ impl OptionalMember {
             reply_table: _, retirements: _,
             // These store no client's connection.
             profile: _, manager: _, reliance: _, trust_code: _, user_handover: _, proxy_route: _,
-            comparison: _, indexes: _,
+            comparison: _, indexes: _, other_lease_seen: _,
         } = member;
         changes.forget(conn);
         libraries.forget(conn);
@@ -43,7 +43,7 @@ impl OptionalMember {
             // Their timeouts are checked whenever the manager polls.
             libraries: _, user_handover: _,
             // These have no timeout.
-            profile: _, reliance: _, witness: _, trust_code: _, indexes: _,
+            profile: _, reliance: _, witness: _, trust_code: _, indexes: _, other_lease_seen: _,
         } = self.member.as_deref()?;
         if has_yielded_script {
             return lossless.deadline();
@@ -100,6 +100,9 @@ impl Node {
 
     /// Runs the member's periodic tasks. Called from cron.
     pub(crate) fn tick_member(&mut self, now: Now, out: &mut Out) {
+        if self.member.is_served_by_other(now.mono) {
+            self.member.get_mut().other_lease_seen = Some(now.mono);
+        }
         if !self.member.is_absent() {
             self.time_out_held_replies(now, out);
             self.tick_reply_logs(now);

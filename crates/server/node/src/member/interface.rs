@@ -100,7 +100,13 @@ impl OptionalMember {
         self.is(|member| member.lossless.protocol().is_served(now))
     }
 
-    /// Whether they report that of another server.
+    /// The earliest time at which another server can have last renewed a lease of this length.
+    pub(crate) fn last_renewal_by_other(&self, lease: machine::Span) -> Option<Instant> {
+        let seen = self.member.as_deref()?.other_lease_seen?;
+        Some(Instant(seen.0.saturating_sub(lease.0)))
+    }
+
+    /// Whether the witnesses report that another server is serving the shard.
     pub(crate) fn is_served_by_other(&self, now: Instant) -> bool {
         self.is(|member| member.lossless.is_served_by_other(now))
     }

@@ -195,3 +195,23 @@ fn invalid_failover_requests_are_rejected() {
     assert_eq!(d.ask(1, "PSYNC x 1 FAILOVER"), "-ERR PSYNC FAILOVER replid must match my replid.");
     assert_eq!(d.ask(0, "PSYNC x y"), "-ERR value is not an integer or out of range");
 }
+
+#[test]
+fn the_last_contact_with_an_idle_primary_is_its_last_renewal() {
+    for idle in [3, 6, 9] {
+        let mut d = Deployment::replica_set();
+        assert_eq!(d.ask(0, "CONFIG SET repl-ping-replica-period 10"), "OK");
+        d.world.run_for(Span::secs(idle));
+        d.world.pause(d.machines[0]);
+        d.world.run_for(Span::secs(5));
+        let newest = [1, 2].map(|server| d.ask(server, "EVENTLOG GET"));
+        let events = newest.iter().flat_map(|events| events.split('['));
+        let promotion = Vec::from_iter(events.filter(|event| event.contains("promoted"))).concat();
+        let field = |name: &str| -> u64 {
+            let mut words = promotion.split([' ', ']']).skip_while(|word| *word != name);
+            words.nth(1).expect(&promotion).trim_start_matches(':').parse().unwrap()
+        };
+        let downtime = field("time") - field("last-contact");
+        assert!((600..1500).contains(&downtime), "{promotion}");
+    }
+}

@@ -8,7 +8,7 @@ use client::{Address, Endpoint, address};
 use planner::Slots;
 use serde::Deserialize;
 use std::sync::Arc;
-use survey::{Access, Deployment, Kind, Node, name};
+use survey::{Access, Deployment, Kind, Node, Shard, name};
 
 /// The body of `/api/plan`.
 #[derive(Deserialize)]
@@ -245,12 +245,22 @@ fn describe(
         }
         Operation::MoveSlots { from, to, count } => {
             let slots: Slots = result.moves.iter().map(|entry| entry.slot).collect();
+            let is_source =
+                |shard: &&Shard| deployment.nodes[shard.primary].id.as_ref() == Some(from);
+            let owned = deployment.shards.iter().find(is_source).map(|shard| shard.slots.len());
             let (from, to) = (node(from), node(to));
             let moved = plural(slots.len() as u64, "slot");
             if slots.len() < *count {
                 return Err(ActionError::Refused(format!("{from} has only {moved}.")));
             }
-            vec![format!("Move {moved} from {from} to {to}: {}.", slots.plain())]
+            let mut lines = vec![format!("Move {moved} from {from} to {to}: {}.", slots.plain())];
+            if owned == Some(slots.len()) {
+                lines.push(format!(
+                    "Warning: these are all slots of {from}, so its shard is dissolved. That \
+                     server and its replicas can become replicas of {to}."
+                ));
+            }
+            lines
         }
         Operation::Rebalance { .. } => {
             let line = |transfer: &TransferJson| {

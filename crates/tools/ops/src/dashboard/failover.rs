@@ -49,7 +49,9 @@ pub(crate) fn plan(
     check_votes(deployment, replica)?;
     let loss = if lossless.is_some() { IN_SYNC } else { LOSS };
     let mut title = format!("Fail over from {} to {}", primary.name(), replica.name());
-    let mut candidates = vec![replica.endpoint()];
+    // If the chosen replica fails meanwhile, another one can be promoted.
+    let replicas = shard.replicas.iter().map(|index| &deployment.nodes[*index]);
+    let candidates = replicas.filter(|node| is_replica(node)).map(Node::endpoint).collect();
     let (recipient, command, effects): (&Node, Vec<String>, &[&str]) = match deployment.kind {
         Kind::Cluster if primary.is_down() => (
             replica,
@@ -62,8 +64,6 @@ pub(crate) fn plan(
             let reachable = sentinels.clone().find(|node| node.error.is_none());
             let sentinel = sentinels.find(|node| is_holdfast(node)).or(reachable);
             let sentinel = sentinel.ok_or_else(|| refused(primary, "has no reachable Sentinel"))?;
-            let replicas = shard.replicas.iter().map(|index| &deployment.nodes[*index]);
-            candidates = replicas.filter(|node| is_replica(node)).map(Node::endpoint).collect();
             title = format!("Fail over '{}' from {}", shard.name, primary.name());
             let mut command = words(&["SENTINEL", "FAILOVER", &shard.name]);
             // Without COORDINATED, a primary that cannot run FAILOVER is replaced all the same.

@@ -4,7 +4,7 @@ use crate::dashboard::job::{JobJson, Jobs};
 use crate::dashboard::monitor::Survey;
 use crate::dashboard::series::{Series, SeriesJson};
 use crate::dashboard::timeline::Timeline;
-use crate::doctor::{self, ClientJson, FailoverJson, LosslessJson, NodeJson, RiskJson};
+use crate::doctor::{self, ClientJson, FailoverJson, LosslessJson, NodeJson, Overview, RiskJson};
 use client::Address;
 use planner::Slots;
 use serde::Serialize;
@@ -25,6 +25,7 @@ pub(crate) struct StateJson<'s> {
 pub(crate) struct SurveyJson {
     time: u64,
     kind: &'static str,
+    overview: Overview,
     seed: String,
     error: Option<String>,
     shards: Vec<ShardJson>,
@@ -88,6 +89,7 @@ pub(crate) fn survey(
     SurveyJson {
         time: now,
         kind: deployment.kind.name(),
+        overview: Overview::of(deployment),
         seed: survey::name(seed),
         error: deployment.error().map(String::from),
         shards: Vec::from_iter(deployment.shards.iter().map(shard)),

@@ -88,6 +88,9 @@ pub fn failovers(deployment: &Deployment) -> Vec<Failover> {
     let aborted = newest("failover-aborted").into_iter().take(MAX_FAILOVERS / 5);
     failovers.extend(aborted.map(|(_, event)| read(deployment, event)));
     for failover in &mut failovers {
+        if failover.cause.as_deref() == Some("manual") && failover.downtime_ms.is_none() {
+            failover.downtime_ms = pause_ms(deployment, &events, failover);
+        }
         if failover.cause.as_deref() == Some("crash")
             && was_shut_down(deployment, &events, failover)
         {
@@ -126,6 +129,17 @@ fn shard_name(deployment: &Deployment, event: &Record, server: Option<usize>) ->
     let current = || deployment.shard_of(server.filter(|_| deployment.kind != Kind::Cluster)?);
     let recorded = event.text("name").or(event.text("slots"));
     recorded.or_else(|| Some(&current()?.name)).map(String::from)
+}
+
+/// With FAILOVER, only the old primary knows for how long it has paused its writes.
+fn pause_ms(deployment: &Deployment, events: &[Event<'_>], failover: &Failover) -> Option<u64> {
+    let old_primary = deployment.find(failover.old_primary.as_ref()?)?;
+    let own = events.iter().filter(|(node, _)| *node == old_primary).map(|(_, event)| event);
+    let demotions = own.filter(|event| event.text("event") == Some("demoted"));
+    let distance = |event: &Record| event.number("time").unwrap_or(0).abs_diff(failover.time);
+    let nearest = demotions.min_by_key(|event| distance(event));
+    let demotion = nearest.filter(|event| distance(event) <= SAME_FAILOVER_MS)?;
+    demotion.number("time")?.checked_sub(demotion.number("last-contact")?)
 }
 
 /// Peers cannot tell a shutdown from a crash, but the old primary can at its next start.

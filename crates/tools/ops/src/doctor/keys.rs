@@ -90,7 +90,7 @@ impl Tally {
         if self.keys.get(SHOWN - 1).is_some_and(|last| last.weight >= weight) {
             return;
         }
-        let name = key.escape_ascii().to_string();
+        let name = client::table::readable(key);
         // SCAN can return a key twice.
         self.keys.retain(|key| (&key.name, key.database) != (&name, database));
         merge(&mut self.keys, [Ranked { name, database, node: self.node.clone(), weight }]);
@@ -114,14 +114,20 @@ fn read_primary(primary: &Node, access: &Access, limit: Duration) -> Rankings {
     let (address, endpoint) = (&primary.address, primary.endpoint());
     let (mut hot, mut large) = (Tally::new(address), Tally::new(address));
     let (node, mut omissions) = (name(address), Vec::new());
-    match access.connect(&endpoint).and_then(|mut link| find_hot(&mut link, &mut hot)) {
+    let connect = || -> Result<Connection> {
+        let mut connection = access.connect(&endpoint)?;
+        // The name keeps its commands out of the reports. An error reply is ignored.
+        connection.request(&["CLIENT", "SETNAME", survey::CLIENT_NAME])?;
+        Ok(connection)
+    };
+    match connect().and_then(|mut link| find_hot(&mut link, &mut hot)) {
         Ok(()) => {}
         Err(error) if error.is(Code::UnknownCommand) => {
             omissions.push(format!("{node} lacks HOTKEYS, so its hot keys are unknown."));
         }
         Err(error) => omissions.push(format!("{node} reported no hot keys: {}", explain(&error))),
     }
-    match access.connect(&endpoint).and_then(|mut link| scan(&mut link, limit, &mut large)) {
+    match connect().and_then(|mut link| scan(&mut link, limit, &mut large)) {
         Ok(None) => {}
         Ok(Some(percent)) => omissions
             .push(format!("{node}: {percent}% of the keys were scanned in {} s.", limit.as_secs())),

@@ -3,10 +3,12 @@
 mod clients;
 mod keys;
 mod lossless;
+mod overview;
 
 pub use clients::{ClientJson, clients_json};
 pub(crate) use keys::keys_json;
 pub use lossless::{LosslessJson, lossless_json, lossless_table, shards_json};
+pub use overview::Overview;
 
 use crate::doctor::checks::{Risk, Severity};
 use crate::doctor::history::Failover;
@@ -24,6 +26,7 @@ const SHOWN_FAILOVERS: usize = 10;
 #[derive(Serialize)]
 struct ReportJson<'r> {
     kind: &'static str,
+    overview: Overview,
     nodes: Vec<NodeJson>,
     shards: Vec<ShardJson>,
     clients: Vec<ClientJson>,
@@ -90,6 +93,7 @@ pub(crate) fn json(
 ) -> String {
     client::json::pretty(&ReportJson {
         kind: deployment.kind.name(),
+        overview: Overview::of(deployment),
         nodes: deployment.nodes.iter().map(|node| node_json(deployment, node)).collect(),
         shards: shards_json(deployment),
         clients: clients_json(deployment),
@@ -175,6 +179,7 @@ pub(crate) fn text(
 ) -> String {
     let is_lossless = deployment.serving().any(|shard| deployment.lossless(shard).is_some());
     let mut sections = vec![
+        ("Overview", Overview::of(deployment).lines(deployment)),
         ("Nodes", node_table(deployment)),
         ("Lossless mode", if is_lossless { lossless_table(deployment) } else { Vec::new() }),
         ("Busiest clients", clients::client_table(deployment)),

@@ -35,7 +35,20 @@ pub(super) fn assemble(kind: Kind, seed: &Address, samples: &Samples) -> Deploym
         Kind::Sentinel => groups(&mut deployment),
         _ => chains(&deployment.nodes),
     };
+    if kind == Kind::Replication {
+        name_replica_set(&mut deployment);
+    }
     deployment
+}
+
+/// The shard of a replica set keeps its name in a failover.
+fn name_replica_set(deployment: &mut Deployment) {
+    let serving = Vec::from_iter(deployment.serving().map(|shard| shard.primary));
+    if let ([primary], Some(name)) = (&serving[..], deployment.name().map(String::from))
+        && let Some(shard) = deployment.shards.iter_mut().find(|shard| shard.primary == *primary)
+    {
+        shard.name = name;
+    }
 }
 
 /// One node for each process, however many addresses it has.

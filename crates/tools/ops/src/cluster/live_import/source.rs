@@ -142,7 +142,9 @@ impl<'p> Source<'p> {
 
     fn copy_next(&mut self, key: &[u8]) -> Result<bool, String> {
         let replies = (self.server.receive()?, self.server.receive()?);
-        let wrong = |why| self.server.error_text(format!("key \"{}\": {why}", key.escape_ascii()));
+        let wrong = |why| {
+            self.server.error_text(format!("key \"{}\": {why}", client::table::readable(key)))
+        };
         let (dump, life) = match replies {
             (Value::Bulk(dump), Value::Integer(-1)) => (dump, Expiry::Never),
             (Value::Bulk(dump), Value::Integer(left @ 1..)) => (dump, Expiry::For(left as u64)),

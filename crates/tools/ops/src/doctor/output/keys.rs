@@ -84,9 +84,9 @@ pub(super) fn key_sections(rankings: &Rankings) -> [(&'static str, Vec<String>);
 
 fn table(ranking: &[Ranked], [unit, kind]: [&str; 2], weight: fn(u64) -> String) -> Vec<String> {
     let row = |ranked: &Ranked| {
-        let name = match ranked.name.split_at_checked(NAME_WIDTH) {
-            Some((start, rest)) if !rest.is_empty() => format!("{start}..."),
-            _ => ranked.name.clone(),
+        let name = match ranked.name.char_indices().nth(NAME_WIDTH) {
+            Some((end, _)) => format!("{}...", &ranked.name[..end]),
+            None => ranked.name.clone(),
         };
         let database =
             ranked.database.filter(|index| *index > 0).map(|index| format!(" (database {index})"));

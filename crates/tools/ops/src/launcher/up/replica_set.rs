@@ -90,7 +90,10 @@ impl ReplicaSet {
             let all = self.servers.iter().map(|server| format!("{HOST}:{}", server.port + offset));
             all.collect::<Vec<_>>().join(",")
         };
-        if !self.access.tls.tls {
+        if self.access.tls.tls {
+            let cli = self.access.command_with_password("holdfast cli");
+            println!("Connect with:           {cli} -p PORT, with the primary's port");
+        } else {
             let port = self.servers[0].port + PROXY_PORT_OFFSET;
             println!("Each proxy port leads to the primary: {}", addresses(PROXY_PORT_OFFSET));
             println!("Connect with:           redis-cli -p {port}");
