@@ -7,9 +7,9 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Run", &["server", "proxy", "sentinel"]),
     ("Try on one host", &["up", "local", "example"]),
     ("Query and test", &["cli", "check", "bench"]),
-    ("Operate", &["doctor", "dashboard", "scale", "lossless", "cluster"]),
+    ("Operate", &["doctor", "dashboard", "scale", "tls", "lossless", "cluster"]),
     ("Protect data", &["backup", "mirror", "check-rdb", "check-aof"]),
-    ("Install and migrate", &["install", "preflight"]),
+    ("Install and migrate", &["install", "preflight", "migrate"]),
 ];
 
 /// Replaces clap's single list of subcommands.

@@ -107,8 +107,12 @@ enum Tool {
     Mirror(Box<backup::mirror::Options>),
     /// Change the number of shards or replicas of a deployment, and wait until its data has moved
     Scale(ops::scale::Options),
+    /// Turn TLS on or off in a deployment while it serves
+    Tls(ops::tls_mode::Options),
     /// Report what would block a migration from a running Redis or Valkey server or cluster
     Preflight(preflight::Options),
+    /// Move a running Redis or Valkey server, Sentinel setup or cluster into a deployment
+    Migrate(Box<backup::mirror::migrate::Options>),
     /// Install the binary, symlinks with Redis's and Valkey's names, and sample configuration files
     Install(install::Options),
     /// Create, check and reshard clusters: holdfast cluster help
@@ -188,6 +192,10 @@ fn run_tool(tool: Tool, args: &[String]) -> ExitCode {
         Tool::Backup(options) => backup::run(&options).map_err(Box::from),
         Tool::Mirror(options) => backup::mirror::run(&options).map(|()| true).map_err(Box::from),
         Tool::Scale(options) => ops::scale::run(&options).map(|()| true).map_err(Box::from),
+        Tool::Tls(options) => ops::tls_mode::run(&options).map(|()| true).map_err(Box::from),
+        Tool::Migrate(options) => {
+            backup::mirror::migrate::run(&options).map(|()| true).map_err(Box::from)
+        }
         Tool::Preflight(options) => preflight::run(&options),
         Tool::Proxy(options) => proxy::run(&options).map_err(Box::from),
         Tool::Example(options) => example::run(&options).map(|()| true),

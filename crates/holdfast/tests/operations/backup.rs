@@ -9,6 +9,7 @@ mod location;
 mod loss;
 mod preload;
 mod rehearsal;
+mod resumption;
 mod retention;
 mod settings;
 mod target;

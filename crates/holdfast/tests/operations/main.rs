@@ -33,6 +33,7 @@ mod slow_consumers;
 #[expect(dead_code, reason = "the peer tests use all fixtures")]
 #[path = "../support/mod.rs"]
 mod support;
+mod tls_mode;
 mod tls_proxy;
 mod tools;
 mod up_sentinel;

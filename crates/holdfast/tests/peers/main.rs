@@ -38,6 +38,7 @@ mod lossless_tools;
 mod lua_programs;
 mod manual_failover;
 mod memory;
+mod migrate_command;
 mod migration;
 mod mirror_indexes;
 mod mixed_cluster;

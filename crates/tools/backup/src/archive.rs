@@ -8,6 +8,7 @@ use super::segment::{Header, Segment, StoredSegment};
 use super::{Error, Result, clock};
 use chrono::{DateTime, NaiveDateTime};
 use object_storage::{Download, SpillBuffer, Storage, Upload};
+use serde::{Serialize, de::DeserializeOwned};
 use std::io::{self, Read};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -24,6 +25,8 @@ const MIRROR: &str = "mirror";
 const MARKER: &str = "marker";
 /// The file in that directory which says that the target has had a copy from this location.
 const COPIED: &str = "copied";
+/// The file in that directory with the record of a migration.
+const MIGRATION: &str = "migration.json";
 /// The name of a backup's users and directives.
 const SETTINGS: &str = "settings.resp";
 /// Ends the name of a backup's file if it is encrypted.
@@ -412,6 +415,19 @@ impl Archive {
 
     pub(super) fn mark_copied(&self) -> Result<()> {
         self.put(&format!("{MIRROR}/{COPIED}"), String::new())
+    }
+
+    pub(super) fn migration<T: DeserializeOwned>(&self) -> Result<Option<T>> {
+        if !self.list(MIRROR)?.iter().any(|name| name == MIGRATION) {
+            return Ok(None);
+        }
+        let file = format!("{MIRROR}/{MIGRATION}");
+        serde_json::from_slice(&self.read_small(&file)?)
+            .map_err(|error| self.error(&file, error.into()))
+    }
+
+    pub(super) fn set_migration(&self, record: &impl Serialize) -> Result<()> {
+        self.put(&format!("{MIRROR}/{MIGRATION}"), client::json::compact(record))
     }
 
     pub(super) fn check_not_mirror(&self) -> Result<()> {

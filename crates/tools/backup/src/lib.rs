@@ -7,6 +7,7 @@ mod clock;
 mod command;
 mod create;
 mod encryption;
+mod failover;
 mod follow;
 mod list;
 mod loss;
@@ -29,7 +30,7 @@ mod timeline;
 use archive::Archive;
 use encryption::{Identities, Keys, Recipients};
 use primaries::Seed;
-use std::io;
+use std::io::{self, Write};
 use survey::Target;
 
 /// The arguments of `holdfast backup`.
@@ -113,7 +114,10 @@ pub enum Error {
     #[error("{0}")]
     Refused(String),
     /// A restore has changed its target, and then failed.
-    #[error("{0}\nThe target has only part of the data. Run the restore again, with --replace.")]
+    #[error(
+        "{0}\nThe target has only part of the data. Run the restore again: without --replace to \
+         continue it, or with --replace to start again."
+    )]
     Interrupted(Box<Error>),
     /// A command that retries other errors cannot continue.
     #[error(transparent)]
@@ -143,6 +147,15 @@ impl From<command::Malformed> for Error {
 }
 
 type Result<T> = std::result::Result<T, Error>;
+
+/// Asks the operator to confirm what has been printed.
+fn ask() -> Result<bool> {
+    print!("Proceed? (type 'yes' to accept): ");
+    let mut answer = String::new();
+    let read = io::stdout().flush().and_then(|()| io::stdin().read_line(&mut answer));
+    read.map_err(|error| Error::File("the terminal".into(), error))?;
+    Ok(answer.trim() == "yes")
+}
 
 /// A backup has all the data, and its directory may have existed with wider permissions. The
 /// library that writes the files takes no mode, so this changes the umask of the process.

@@ -3,6 +3,7 @@
 
 mod checkpoints;
 mod foreign_indexes;
+pub mod migrate;
 mod promote;
 mod replacement;
 mod standby;
@@ -139,15 +140,22 @@ pub fn run(options: &Options) -> Result<()> {
             promote::promote(&sites.target(target)?, *force, *eviction)
         }
         (None, Some(source), Some(target)) => {
-            mirror(options.sites.source(source)?, options.sites.target(target)?, options)
+            let sites = (options.sites.source(source)?, options.sites.target(target)?);
+            replicate(sites, &options.dir, options.confirmations, options.metrics)
         }
         _ => Err(Error::Refused("a source and a target are required".into())),
     }
 }
 
-fn mirror(source: Seed, target: Seed, options: &Options) -> Result<()> {
-    let listener = options.metrics.map(metrics::listen).transpose()?;
-    let archive = Archive::open(&options.dir, true, Keys::default())?;
+/// Returns when the target has been promoted.
+fn replicate(
+    (source, target): (Seed, Seed),
+    dir: &str,
+    confirmations: Confirmations,
+    metrics: Option<SocketAddr>,
+) -> Result<()> {
+    let listener = metrics.map(metrics::listen).transpose()?;
+    let archive = Archive::open(dir, true, Keys::default())?;
     archive.claim_for_mirror()?;
     let follower = Follower::spawn(source, archive, INTERVALS, ClockSetBack::StayAhead)?;
     let reached = Arc::new(AtomicU64::new(now()));
@@ -167,5 +175,5 @@ fn mirror(source: Seed, target: Seed, options: &Options) -> Result<()> {
             ),
         ]
     })?;
-    Standby::new(&follower, &target, options.confirmations, &reached).run()
+    Standby::new(&follower, &target, confirmations, &reached).run()
 }

@@ -114,6 +114,12 @@ impl Primary {
         Ok(Primary { address: node.address.clone(), endpoint: node.endpoint(), slots, reading })
     }
 
+    /// Whether it has a `maxmemory` and an eviction policy.
+    pub(super) fn may_evict(&self) -> bool {
+        let info = &self.reading.info;
+        crate::memory::limit(info).is_some() && info.field("maxmemory_policy") != Some("noeviction")
+    }
+
     pub(super) fn is_standby(&self) -> bool {
         self.reading.info.field("standby").is_some()
     }
@@ -139,6 +145,14 @@ impl Primaries {
     pub(super) fn overlaps(&self, other: &Primaries) -> bool {
         let id = |primary: &Primary| primary.reading.info.field("run_id").map(String::from);
         self.all.iter().any(|own| other.all.iter().any(|peer| id(peer) == id(own)))
+    }
+
+    /// Whether both have the same processes as primaries, with the same slots.
+    pub(super) fn is_same(&self, other: &Primaries) -> bool {
+        let state = |primary: &Primary| {
+            (primary.slots.clone(), primary.reading.info.field("run_id").map(String::from))
+        };
+        self.all.iter().map(state).eq(other.all.iter().map(state))
     }
 
     pub(super) fn libraries(&self) -> u64 {

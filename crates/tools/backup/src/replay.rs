@@ -17,7 +17,7 @@ use wire::command::search::DEFINITIONS_SLOT;
 use wire::command::{CommandId, Group, key_positions, uses};
 use wire::slot::{SLOTS, slot};
 
-/// Begins the keys in which a mirror records its progress. They are never copied.
+/// Begins the keys in which a mirror or a restore records its progress. They are never copied.
 pub(super) const MIRROR_PREFIX: &str = "holdfast-mirror:";
 
 /// What a command of the log does to the target.
@@ -169,12 +169,13 @@ impl<'r> Replay<'r> {
     }
 
     /// Writes the keys, function libraries and search indexes of a snapshot. Returns how many of
-    /// those keys have expired.
+    /// those keys have expired. `is_missing` is asked before each key whether the target needs it.
     pub(super) fn load(
         &self,
         (archive, shard): (&Archive, &Shard),
         target: &mut Target,
         progress: &Progress,
+        mut is_missing: impl FnMut(&mut Target, &[u8]) -> Result<bool>,
     ) -> Result<u64> {
         let (now, mut expired) = (clock::system(), 0);
         snapshot::read(archive, shard, progress, |record| {
@@ -183,6 +184,7 @@ impl<'r> Replay<'r> {
                     let (key, expiry) = ((read.db, read.key), read.expires);
                     expired += u64::from(expiry.is_some_and(|time| time < now));
                     match value {
+                        _ if !is_missing(target, read.key)? => Ok(()),
                         Value::Decoded(value) => target.set(key, value, expiry, self.is_cluster),
                         Value::Payload(payload) => target.set_payload(key, payload, expiry),
                     }
@@ -203,6 +205,11 @@ impl<'r> Replay<'r> {
 
 /// The highest database that a command uses.
 pub(super) fn highest_database(entry: &Entry<'_>) -> u32 {
+    databases(entry).fold(0, u32::max)
+}
+
+/// The selected database of a command, and those that its arguments name.
+pub(super) fn databases(entry: &Entry<'_>) -> impl Iterator<Item = u32> {
     let words = entry.words;
     let is = |index: usize, name: &str| words[index].eq_ignore_ascii_case(name.as_bytes());
     let indexes = match words.len() {
@@ -211,7 +218,7 @@ pub(super) fn highest_database(entry: &Entry<'_>) -> u32 {
         len @ 5.. if is(0, "copy") => 4..len,
         _ => 0..0,
     };
-    indexes.filter_map(|index| command::number(words, index)).fold(entry.database, u32::max)
+    indexes.filter_map(move |index| command::number(words, index)).chain([entry.database])
 }
 
 fn refusal(entry: &Entry<'_>, why: &str) -> Error {

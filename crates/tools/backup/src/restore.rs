@@ -2,9 +2,11 @@
 
 mod contents;
 mod interruption;
+mod markers;
 mod plan;
 mod preflight;
 pub(super) mod rehearsal;
+mod resumption;
 pub(super) mod temporary_server;
 mod write;
 
@@ -17,16 +19,17 @@ use super::replay::{Replay, Step};
 use super::segment::{Entry, Header};
 use super::settings::{Settings, Wanted};
 use super::timeline::{self, Choice, Continuation, Request};
-use super::{Deployment, Error, Location, Result, loss, snapshot};
+use super::{Deployment, Error, Location, Result, ask, loss, snapshot};
 use chrono::{DateTime, NaiveDateTime};
 use client::table::plural;
 use client::{Code, Connector};
 use contents::Contents;
+use markers::{Job, Markers};
 use std::ffi::OsString;
-use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
 use transfer::discard::Proof;
 use transfer::target::Product;
+pub(super) use write::finish;
 
 #[derive(clap::Args)]
 pub(super) struct Options {
@@ -103,6 +106,8 @@ struct Restore<'r> {
     connector: &'r Connector,
     /// The target accepts REPLAY. A snapshot alone can do without it.
     replays: bool,
+    /// The target has a part of this restore from an earlier run.
+    continues: bool,
 }
 
 /// What the headers of the replayed segments say.
@@ -138,12 +143,15 @@ pub(super) fn run(
     let settings = Settings::read(archive, &manifest, options.wanted)?;
     let seed = Seed::new(target)?;
     let (first, connector) = (seed.primaries()?, &seed.access.servers);
-    check_target(options, &first)?;
     let pattern = options.pattern.as_deref().map(OsStrExt::as_bytes);
+    let continues =
+        !options.replace && has_begun(&Job::new(&manifest, &log, pattern), &first, connector)?;
+    check_target(options, &first, continues)?;
     let replay = Replay::after(&manifest, pattern, first.is_cluster);
     let denial = replay_denial(&first, connector)?;
     let replays = denial.is_none();
-    let restore = Restore { options, archive, manifest, log, replay, connector, replays };
+    let restore =
+        Restore { options, archive, manifest, log, replay, connector, replays, continues };
     let contents = Contents::read(&restore, &first)?;
     if let Some(denial) = denial.filter(|_| contents.writes > 0) {
         return Err(Error::Refused(format!(
@@ -173,11 +181,11 @@ pub(super) fn run(
             "the backup {id} has expired meanwhile. Nothing was changed. Run the command again"
         )));
     }
-    let connections = restore.connect(&target)?;
     interruption::report_signals().map_err(Error::refused)?;
-    let outcome = restore.write(connections, &target, (&contents, proof.as_ref()));
-    outcome.map_err(|error| Error::Interrupted(Box::new(error)))?.print(&contents);
-    settings.apply(&target, connector)
+    let written = restore.write((&seed, target), &contents, proof.as_ref());
+    let (outcome, target) = written.map_err(|error| Error::Interrupted(Box::new(error)))?;
+    outcome.print(&contents);
+    settings.apply(&target, connector, true)
 }
 
 /// A location that is read-only for this command can be restored too, unless `--keep` may be about
@@ -196,12 +204,21 @@ fn pin<'a>(archive: &'a Archive, id: &str, manifest: &Manifest) -> Result<Option
     })
 }
 
-fn check_target(options: &Changes, target: &Primaries) -> Result<()> {
+/// Whether an earlier run of this job has left its markers.
+fn has_begun(job: &Job, target: &Primaries, connector: &Connector) -> Result<bool> {
+    if target.is_empty() || target.all.iter().any(Primary::is_standby) {
+        return Ok(false);
+    }
+    let markers = Markers::read(job, target, &mut target.open("restore", connector, false)?)?;
+    Ok(markers.is_some_and(|markers| markers.has_begun))
+}
+
+fn check_target(options: &Changes, target: &Primaries, continues: bool) -> Result<()> {
     let (keys, libraries) = (target.keys(), target.libraries());
     let what = if options.pattern.is_some() { "the keys that match" } else { "that" };
     if target.all.iter().any(Primary::is_standby) {
         Err(Error::refused("the target is a standby. Promote it first"))
-    } else if !target.is_empty() && !options.replace {
+    } else if !target.is_empty() && !options.replace && !continues {
         Err(Error::refused(format_args!(
             "the target has data (keys: {keys}, function libraries: {libraries}). Add --replace \
              to delete {what}"
@@ -241,24 +258,12 @@ fn confirm_deletion(options: &Changes, target: &Primaries) -> Result<Option<Proo
     proof.map(Some).map_err(Error::refused)
 }
 
-fn ask() -> Result<bool> {
-    print!("Proceed? (type 'yes' to accept): ");
-    let mut answer = String::new();
-    let read = io::stdout().flush().and_then(|()| io::stdin().read_line(&mut answer));
-    read.map_err(|error| Error::File("the terminal".into(), error))?;
-    Ok(answer.trim() == "yes")
-}
-
 impl Restore<'_> {
     /// Fails if what has been established for `before` may not hold for the present primaries.
     fn survey_again(&self, seed: &Seed, before: &Primaries) -> Result<Primaries> {
         let target = seed.primaries()?;
-        check_target(self.options, &target)?;
-        let is_same = |(now, before): (&Primary, &Primary)| {
-            now.slots == before.slots
-                && now.reading.info.field("run_id") == before.reading.info.field("run_id")
-        };
-        if !target.all.iter().zip(&before.all).all(is_same) {
+        check_target(self.options, &target, self.continues)?;
+        if !target.is_same(before) {
             return Err(Error::refused(
                 "the target has failed over or migrated slots meanwhile. Nothing was changed. Run \
                  the command again",

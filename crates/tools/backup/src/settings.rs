@@ -18,6 +18,9 @@ use wire::value::Value;
 
 /// It depends on the target's hosts and shards, and a lower value would evict restored keys.
 const UNRESTORED_DIRECTIVE: &[u8] = b"maxmemory";
+/// The directives whose values applications can tell apart, and that a migration copies.
+const VISIBLE_DIRECTIVES: [&str; 4] =
+    ["maxmemory-policy", "notify-keyspace-events", "proto-max-bulk-len", "timeout"];
 
 /// What a restore is to take from that file.
 #[derive(clap::Args, Clone, Copy, Default)]
@@ -41,6 +44,13 @@ fn list(server: &mut Peer, words: &[&str]) -> Result<Option<Vec<Value>>> {
     Ok(ErrorReply::of(&reply).is_none().then(|| reply.items().to_vec()))
 }
 
+/// The command for a line of ACL LIST.
+fn user_command(line: &[u8]) -> Vec<&[u8]> {
+    // The first word is `user`. ACL SETUSER joins the words of a selector again.
+    let rules = line.split(|byte| *byte == b' ').skip(1).filter(|word| !word.is_empty());
+    Vec::from_iter([&b"ACL"[..], b"SETUSER"].into_iter().chain(rules))
+}
+
 pub(super) fn save(
     (primary, connector): (&Primary, &Connector),
     archive: &Archive,
@@ -50,10 +60,7 @@ pub(super) fn save(
     let mut commands = SpillBuffer::default();
     let users = list(&mut server, &["ACL", "LIST"])?;
     for line in users.iter().flatten().filter_map(Value::as_bytes) {
-        // The first word is `user`. ACL SETUSER joins the words of a selector again.
-        let rules = line.split(|byte| *byte == b' ').skip(1).filter(|word| !word.is_empty());
-        let words = Vec::from_iter([&b"ACL"[..], b"SETUSER"].into_iter().chain(rules));
-        command::put(&words, &mut commands);
+        command::put(&user_command(line), &mut commands);
     }
     let entries = match primary.reading.info.field("deployment_settings") {
         Some(_) => list(&mut server, &["DEPLOYMENT", "SETTINGS", "LIST"])?,
@@ -157,6 +164,30 @@ impl Settings {
         Ok(Settings(commands))
     }
 
+    /// Reads a running server, and prints what it does not reveal.
+    pub(super) fn of_server(primary: &Primary, connector: &Connector) -> Result<Self> {
+        let mut server = Peer::open(&primary.endpoint, connector).map_err(Error::Server)?;
+        let owned = |words: Vec<&[u8]>| Vec::from_iter(words.into_iter().map(<[u8]>::to_vec));
+        let (users, mut missing) = (list(&mut server, &["ACL", "LIST"])?, Vec::new());
+        missing.extend(users.is_none().then_some("users"));
+        let lines = users.iter().flatten().filter_map(Value::as_bytes);
+        let mut commands = Vec::from_iter(lines.map(user_command).map(owned));
+        for name in VISIBLE_DIRECTIVES {
+            let reply = list(&mut server, &["CONFIG", "GET", name])?.unwrap_or_default();
+            match reply.get(1).and_then(Value::as_bytes) {
+                Some(value) => {
+                    commands.push(owned(vec![b"CONFIG", b"SET", name.as_bytes(), value]))
+                }
+                None => missing.push(name),
+            }
+        }
+        if !missing.is_empty() {
+            let missing = missing.join(", ");
+            println!("Warning: the source does not show its {missing}. Set them on the target.");
+        }
+        Ok(Settings(commands))
+    }
+
     fn parse(archive: &Archive, saved: &SavedSettings, recipients: &[String]) -> Result<Self> {
         let (stored, mut bytes) = (read_stored(archive, saved)?, Vec::new());
         let file = archive.keys.decrypt(&stored[..], recipients);
@@ -223,7 +254,12 @@ impl Settings {
     }
 
     /// Sends the commands, and goes on after one that is rejected.
-    pub(super) fn apply(&self, target: &Primaries, connector: &Connector) -> Result<()> {
+    pub(super) fn apply(
+        &self,
+        target: &Primaries,
+        connector: &Connector,
+        has_data: bool,
+    ) -> Result<()> {
         let (mut kept, mut failures) = (BTreeSet::new(), 0);
         for mut server in self.connect(target, connector)? {
             let existing = self.existing_users(&mut server)?;
@@ -250,9 +286,8 @@ impl Settings {
         }
         if failures > 0 {
             let commands = plural(failures, "command");
-            return Err(Error::Server(format!(
-                "the target has rejected {commands}. It has all data"
-            )));
+            let end = if has_data { ". It has all data" } else { "" };
+            return Err(Error::Server(format!("the target has rejected {commands}{end}")));
         } else if !self.0.is_empty() && !shares_settings(target) {
             println!(
                 "To keep the users and settings, run ACL SAVE or CONFIG REWRITE on each server."

@@ -12,7 +12,7 @@ mod disable;
 mod enable;
 mod error;
 mod recovery;
-mod server;
+pub(crate) mod server;
 mod trust;
 
 pub use command::{Options, run};

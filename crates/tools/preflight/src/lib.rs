@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 mod commands;
+mod cross_slot;
 mod indexes;
 mod inspect;
 mod keys;
@@ -59,4 +60,22 @@ pub fn run(options: &Options) -> Result<bool, Box<dyn Error>> {
         print!("{}", output::text(&report))
     }
     Ok(report.verdict() == Verdict::Ready)
+}
+
+/// Inspects the data and the commands of a source whose configuration files are not reused.
+/// `into_cluster`: its keys are about to be spread over slots.
+///
+/// # Errors
+/// The report, if it has a blocker.
+pub fn check_source(
+    connector: &client::Connector,
+    primary: &Address,
+    into_cluster: bool,
+) -> Result<(), String> {
+    let mut report = inspect::deployment(connector, primary, None);
+    report.findings.retain(|finding, _| finding.check != report::Check::Settings);
+    if into_cluster {
+        cross_slot::check(connector, primary, &mut report);
+    }
+    if report.verdict() == Verdict::Blocked { Err(output::text(&report)) } else { Ok(()) }
 }

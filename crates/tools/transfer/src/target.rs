@@ -248,6 +248,39 @@ impl Target {
         keys.iter().map(read).collect()
     }
 
+    /// Passes the replies to DUMP and PTTL of each key to `take`, with the key's index.
+    pub fn dump(
+        &mut self,
+        (database, keys): (u32, &[Vec<u8>]),
+        mut take: impl FnMut(usize, Option<&[u8]>, i64) -> Result<(), String>,
+    ) -> Result<(), String> {
+        self.check_database(database)?;
+        for key in keys {
+            encode::<[u8]>(&[b"DUMP", key], &mut self.primary(key).requests);
+            encode::<[u8]>(&[b"PTTL", key], &mut self.primary(key).requests);
+        }
+        self.primaries.iter_mut().try_for_each(Primary::send)?;
+        for (index, key) in keys.iter().enumerate() {
+            let peer = &mut self.primary(key).peer;
+            match (peer.receive()?, peer.receive()?) {
+                (reply @ Value::Error(_), _) => {
+                    return Err(peer.link.unexpected(&reply).to_string());
+                }
+                (payload, Value::Integer(ttl)) => take(index, payload.as_bytes(), ttl)?,
+                (_, reply) => return Err(peer.link.unexpected(&reply).to_string()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Passes each key of all databases to `visit`. SCAN may repeat a key.
+    pub fn for_each_key(
+        &mut self,
+        mut visit: impl FnMut(u32, &[u8]) -> Result<(), String>,
+    ) -> Result<(), String> {
+        self.scan(None, |_, database, key| visit(database, key))
+    }
+
     /// Deletes all keys and functions.
     pub fn clear(&mut self, _: &Proof) -> Result<(), String> {
         self.flush()?;
@@ -491,7 +524,7 @@ impl Primary {
             let what = if key.is_empty() {
                 "a request".into()
             } else {
-                format!("key \"{}\"", key.escape_ascii())
+                format!("key \"{}\"", client::table::readable(key))
             };
             let advice = match why.code() {
                 Code::BusyKey => {

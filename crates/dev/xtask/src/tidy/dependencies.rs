@@ -64,6 +64,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "wire",
             "client",
             "planner",
+            "preflight",
             "store",
             "survey",
             "transfer",

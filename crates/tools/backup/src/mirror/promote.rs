@@ -28,7 +28,7 @@ pub(super) struct Eviction {
 
 impl Eviction {
     /// A standby evicts nothing, and a full cache may be slightly above its limit.
-    fn check(self, target: &Primaries) -> Result<()> {
+    pub(super) fn check(self, target: &Primaries) -> Result<()> {
         for primary in target.all.iter().filter(|primary| primary.is_standby()) {
             let info = &primary.reading.info;
             let used = memory::in_use(info);
@@ -171,7 +171,11 @@ fn resume_writes(source: &Seed, error: &Error) -> Error {
 }
 
 /// Sets `standby` on all servers, and fails unless every running primary has it then.
-fn set_standby(deployment: &Deployment, connector: &Connector, value: &str) -> Result<()> {
+pub(super) fn set_standby(
+    deployment: &Deployment,
+    connector: &Connector,
+    value: &str,
+) -> Result<()> {
     let is_declared = deployment.is_declared();
     // The spares of a deployment are in no shard yet.
     let servers: Vec<usize> = if is_declared {
@@ -210,7 +214,7 @@ fn set_standby_on(node: &Node, connector: &Connector, value: &str) -> Result<()>
 }
 
 /// Whether a target has the replication streams up to the offsets at which these were read.
-fn has_writes_of(status: &Status, source: &Primaries) -> bool {
+pub(super) fn has_writes_of(status: &Status, source: &Primaries) -> bool {
     source.all.iter().all(|primary| {
         let info = &primary.reading.info;
         let reached = info.field("master_replid").and_then(|id| status.offset(id));
@@ -219,7 +223,7 @@ fn has_writes_of(status: &Status, source: &Primaries) -> bool {
 }
 
 /// The primaries of the target. All steps use the same connections, so that a failover is an error.
-struct TargetSite<'s> {
+pub(super) struct TargetSite<'s> {
     connector: &'s Connector,
     primaries: Primaries,
     connections: Target,
@@ -228,7 +232,7 @@ struct TargetSite<'s> {
 }
 
 impl<'s> TargetSite<'s> {
-    fn open(seed: &'s Seed) -> Result<Self> {
+    pub(super) fn open(seed: &'s Seed) -> Result<Self> {
         let (connector, primaries) = (&seed.access.servers, seed.primaries()?);
         let connections = primaries.open("mirror", connector, false)?;
         let keys = checkpoints::keys(primaries.is_cluster);
@@ -236,7 +240,7 @@ impl<'s> TargetSite<'s> {
     }
 
     /// The status, if all slots have their data from one copy.
-    fn complete_copy(&mut self) -> Result<Option<Status>> {
+    pub(super) fn complete_copy(&mut self) -> Result<Option<Status>> {
         let found = checkpoints::read(&mut self.connections, &self.keys)?;
         let copy =
             |checkpoint: &Option<Checkpoint>| checkpoint.map(|own| (own.log, own.generation));
@@ -271,7 +275,11 @@ impl<'s> TargetSite<'s> {
     }
 
     /// Waits until the target has the writes of these primaries.
-    fn wait_for(&mut self, source: &Primaries, is_interrupted: &AtomicBool) -> Result<()> {
+    pub(super) fn wait_for(
+        &mut self,
+        source: &Primaries,
+        is_interrupted: &AtomicBool,
+    ) -> Result<()> {
         let deadline = Instant::now() + SWITCH_TIMEOUT;
         while Instant::now() < deadline {
             if is_interrupted.load(Relaxed) {
@@ -300,9 +308,21 @@ impl<'s> TargetSite<'s> {
         }
     }
 
+    /// Promotes the target, and prints how far it has come.
+    fn promote(&mut self) -> Result<Option<Status>> {
+        let status = self.accept_writes()?;
+        match status.as_ref().map(|status| units::exact_date(status.time)) {
+            Some(time) => {
+                println!("The target accepts writes. It has those of the source up to {time}.");
+            }
+            None => println!("The target accepts writes. Its data is incomplete."),
+        }
+        Ok(status)
+    }
+
     /// Lets the target accept writes, and returns its final status if its data is complete. An
     /// interrupted promotion can be repeated, because the status is deleted last.
-    fn promote(&mut self) -> Result<Option<Status>> {
+    pub(super) fn accept_writes(&mut self) -> Result<Option<Status>> {
         // A promoted target could evict the checkpoints, but evicts nothing during a pause.
         let pause = PROMOTION_TIME.as_millis().to_string();
         self.send_to_caches(&["CLIENT", "PAUSE", &pause, "WRITE"]);
@@ -318,12 +338,6 @@ impl<'s> TargetSite<'s> {
         // Every primary has checkpoints, so this shows that each accepts writes.
         checkpoints::delete(&mut self.connections, &self.keys)?;
         checkpoints::delete(&mut self.connections, &[checkpoints::status_key()])?;
-        match status.as_ref().map(|status| units::exact_date(status.time)) {
-            Some(time) => {
-                println!("The target accepts writes. It has those of the source up to {time}.");
-            }
-            None => println!("The target accepts writes. Its data is incomplete."),
-        }
         Ok(status)
     }
 }

@@ -6,7 +6,7 @@ use super::{foreign_indexes, promote};
 use crate::create::Scope;
 use crate::follow::{Follower, note};
 use crate::manifest::Manifest;
-use crate::primaries::{Primaries, Seed};
+use crate::primaries::{Primaries, Primary, Seed};
 use crate::progress::Progress;
 use crate::replay::{self, Replay, Step};
 use crate::segment::{Entry, Header, Position};
@@ -102,6 +102,8 @@ impl<'s> Standby<'s> {
                 Err(error @ Error::Fatal(_)) => return Err(error),
                 Err(error) if !self.has_connected && is_denial(&error) => return Err(error),
                 Err(error) if error.to_string() == self.failure => LONG_RETRY_DELAY,
+                // A promotion closes the connections, and the next attempt reports that.
+                Err(_) if self.has_connected && self.is_being_promoted() => RETRY_DELAY,
                 Err(error) => {
                     self.failure = error.to_string();
                     // The other lines advise an operator who has to repeat a restore.
@@ -113,6 +115,10 @@ impl<'s> Standby<'s> {
             let due = Instant::now() + delay;
             self.follower.wait_until(|_| Instant::now() >= due)?;
         }
+    }
+
+    fn is_being_promoted(&self) -> bool {
+        self.seed.primaries().is_ok_and(|target| !target.all.iter().all(Primary::is_standby))
     }
 
     /// Succeeds when the target has been promoted.
@@ -228,7 +234,7 @@ impl<'s> Standby<'s> {
         let replay = Replay::after(manifest, None, primaries.is_cluster);
         let progress = Progress::new("Loading", manifest.keys());
         for shard in &manifest.shards {
-            replay.load((archive, shard), &mut session.target, &progress)?;
+            replay.load((archive, shard), &mut session.target, &progress, |_, _| Ok(true))?;
         }
         for number in first.segment..=last.segment {
             archive.segment(number)?.for_each(|entry| {

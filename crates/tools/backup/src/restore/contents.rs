@@ -29,6 +29,7 @@ pub(super) struct Contents {
     pub(super) has_documents: bool,
     pub(super) has_indexes: bool,
     pub(super) has_flushes: bool,
+    pub(super) has_swaps: bool,
     /// The commands of the log.
     pub(super) writes: u64,
     /// The time and name of each of them that empties or replaces a database.
@@ -136,7 +137,10 @@ impl Contents {
             }
             match step {
                 Step::Write { key, raw } => self.add_command(owners, key, raw)?,
-                Step::Swap => self.add_command(owners, b"", entry.raw)?,
+                Step::Swap => {
+                    self.has_swaps = true;
+                    self.add_command(owners, b"", entry.raw)?;
+                }
                 Step::Index => {
                     self.has_indexes = true;
                     self.add_command(owners, b"", entry.raw)?;

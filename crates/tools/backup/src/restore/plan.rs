@@ -41,7 +41,9 @@ impl Restore<'_> {
         }
         let addresses: Vec<_> =
             primaries.all.iter().map(|primary| name(&primary.address)).collect();
-        let first = if primaries.is_empty() {
+        let first = if self.continues {
+            "continue the interrupted restore, and ".into()
+        } else if primaries.is_empty() {
             String::new()
         } else if self.options.pattern.is_some() {
             "delete the target's keys that match, and ".into()

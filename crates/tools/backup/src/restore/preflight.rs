@@ -238,8 +238,10 @@ impl Check<'_> {
         let Some(key) = &self.key else { return Ok(()) };
         for (version, example) in &self.needs.versions {
             let (product, release) = info.product();
-            let key_needs =
-                format!("the key \"{}\" needs RDB version {version}", example.escape_ascii());
+            let key_needs = format!(
+                "the key \"{}\" needs RDB version {version}",
+                client::table::readable(example)
+            );
             let advice = "Use another target, or leave such keys out with --match";
             // Valkey may accept Redis's version, but not the type that needs it.
             if Product::of(info) == Product::Valkey && REDIS_VERSIONS.contains(version) {
@@ -272,7 +274,7 @@ impl Check<'_> {
                 let why = format!(
                     "the key \"{}\" has {size} bytes, and the limit is {limit}. Raise {name}, or \
                      leave the key out with --match",
-                    key.escape_ascii()
+                    client::table::readable(key)
                 );
                 return Err(refusal(&self.server, why));
             }

@@ -117,12 +117,21 @@ fn restore_and_compare(
 ) -> Result<Report> {
     let (primaries, connector) = (&seed.primaries()?, &seed.access.servers);
     let (options, replay) = (&Changes::default(), Replay::after(&manifest, None, false));
-    let restore = Restore { options, archive, manifest, log, replay, connector, replays: true };
+    let restore = Restore {
+        options,
+        archive,
+        manifest,
+        log,
+        replay,
+        connector,
+        replays: true,
+        continues: false,
+    };
     let contents = Contents::read(&restore, primaries)?;
     preflight::check(&restore, &contents, primaries)?;
     // No key expires while this connection is open.
     let target = &mut restore.connect(primaries)?;
-    restore.load_snapshots(primaries)?;
+    restore.load_snapshots(primaries, None, None)?;
     let loading = began.elapsed();
     let name = format!("snapshot of {}", units::date(restore.manifest.time()));
     let mut checks = vec![compare(name, (&restore, &restore.manifest), primaries, target)?];
@@ -191,7 +200,7 @@ impl Restore<'_> {
         let earlier = Restore { manifest, replay, log, ..*self };
         target.clear(&Proof::scratch()).map_err(Error::Server)?;
         let restored = earlier
-            .load_snapshots(primaries)
+            .load_snapshots(primaries, None, None)
             .and_then(|_| earlier.steps(|entry, step| earlier.replay.apply(target, entry, step)));
         match restored {
             // `--keep` has deleted it meanwhile.

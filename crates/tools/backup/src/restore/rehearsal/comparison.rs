@@ -119,7 +119,7 @@ impl Comparison<'_> {
             if found != expected && self.check.failure.is_none() {
                 self.check.failure = Some(format!(
                     "the key '{}' in database {database} differs",
-                    key.escape_ascii()
+                    client::table::readable(key)
                 ));
             }
         }
