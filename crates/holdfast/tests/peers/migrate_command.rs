@@ -1,5 +1,6 @@
 //! `holdfast migrate` from Redis into deployments, and back.
 
+use crate::support::admin::Nodes;
 use crate::support::backup::{at, contents, populate};
 use std::process::Command;
 use testkit::client::Client;
@@ -142,4 +143,37 @@ fn a_server_without_config_is_switched_only_when_its_writes_have_stopped() {
     migration.source.client().ok("SET key:3 changed");
     migration.run(&["--yes", "--scan", "--writes-stopped"], 0);
     assert_eq!(contents(migration.target.proxy(0)), contents(migration.source.port));
+}
+
+#[test]
+fn a_scan_copies_a_key_that_is_about_to_expire() {
+    let migration = Move::new(&[], 3, "");
+    let mut process = migration.dir.spawn(migration.command(&["--yes", "--scan"]));
+    let mut client = migration.source.client();
+    // The lock never has more time left than two TTLs may differ by.
+    while client.line("SET lock held PX 1900") == "+OK" {
+        assert!(process.is_running(), "{}", process.log());
+    }
+    assert!(process.wait().success(), "{}", process.log());
+    // It may have expired since, so the target's statistics show that it has arrived.
+    let mut primary = migration.target.servers[migration.target.primary()].client();
+    assert!(primary.line("GET lock") == "held" || primary.number("expired_keys") > 0);
+}
+
+#[test]
+fn a_cluster_moves_into_a_replica_set_whose_primary_is_killed_meanwhile() {
+    let (source, dir) = (Nodes::cluster(Program::Redis, 3), TestDir::new());
+    source.fill(3000);
+    let mut target = Deployment::declare_without_password(3, "").try_start().unwrap();
+    let (primary, replica) = (target.primary(), target.with_role("replica")[0]);
+    let mut command = holdfast_command(&["migrate", &source.at(0), &at(target.proxy(replica))]);
+    command.args(["--yes", "--dir"]).arg(dir.file("state"));
+    let mut process = dir.spawn(command);
+    process.wait_for_log("Loading").unwrap();
+    target.kill(&[primary]);
+    assert!(process.wait().success(), "{}", process.log());
+    assert_eq!(Client::connect(target.proxy(replica)).line("DBSIZE"), ":3000");
+    for index in 0..3 {
+        assert!(source.query(index, "CONFIG GET min-replicas-to-write").contains("1000000"));
+    }
 }

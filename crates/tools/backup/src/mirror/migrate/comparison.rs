@@ -123,14 +123,16 @@ impl<'c> Comparison<'c> {
             if !is_equal {
                 differing.push((database, name.to_vec()));
             }
+            // A key that is about to expire is no difference, but it may be a lock that is held.
+            let is_stale = !is_equal || own.is_some() != copies[index].is_some();
             match (writer.as_mut(), payload.zip(own)) {
-                (Some(writer), Some((payload, own))) if !is_equal || own.is_stream => {
+                (Some(writer), Some((payload, own))) if is_stale || own.is_stream => {
                     let value =
                         payload::decode(payload, settings).map_err(|why| why.to_string())?;
                     let life = own.ttl.map_or(Expiry::Never, Expiry::For);
                     writer.restore((database, name), &value, life, true)
                 }
-                (Some(writer), None) if !is_equal => {
+                (Some(writer), None) if is_stale => {
                     let mut request = Vec::new();
                     encode::<[u8]>(&[b"UNLINK", name], &mut request);
                     writer.write(database, name, &request, 1)
