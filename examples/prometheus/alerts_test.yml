@@ -80,7 +80,7 @@ tests:
           - exp_labels: {job: holdfast, instance: bad, severity: warning, serial: "01"}
             exp_annotations:
               summary: "A certificate of bad expires within 14 days"
-              description: "Replace it: see docs/operate/tls.md."
+              description: "Replace it: see docs/operate/security.md."
   - name: HoldfastMemoryNearLimit
     interval: 1m
     input_series:
@@ -204,7 +204,7 @@ tests:
           - exp_labels: {job: holdfast, instance: bad, severity: critical}
             exp_annotations:
               summary: "bad has diverged, refuses to resync or cannot load a snapshot"
-              description: "INFO replication gives the cause: see docs/operate/troubleshooting.md."
+              description: "INFO replication gives the cause: see docs/reference/messages.md."
   - name: HoldfastLosslessUnavailable
     interval: 1m
     input_series:
@@ -217,7 +217,7 @@ tests:
           - exp_labels: {job: holdfast, instance: bad, severity: critical, state: lost}
             exp_annotations:
               summary: "The shard of bad is lost and rejects commands"
-              description: "lossless_reason in INFO gives the cause: see docs/deploy/lossless.md."
+              description: "lossless_reason in INFO gives the cause: see docs/reference/metrics.md."
   - name: HoldfastLosslessUnguarded
     interval: 1m
     input_series:
@@ -247,7 +247,7 @@ tests:
           - exp_labels: {job: holdfast, instance: bad, severity: critical, servers: "b:1", keys: k}
             exp_annotations:
               summary: "The copies on b:1 differ in k"
-              description: "No majority agrees, so none is repaired: see docs/operate/copies.md."
+              description: "No majority agrees, so none is repaired: see docs/operate/outages.md."
   - name: HoldfastCopyOutvoted
     interval: 1m
     input_series:
@@ -264,7 +264,7 @@ tests:
           - exp_labels: {job: holdfast, instance: bad, severity: warning, servers: "b:1", keys: k}
             exp_annotations:
               summary: "b:1 has differed from the other copies in k"
-              description: "Test the memory and the disk of that host: see docs/operate/copies.md."
+              description: "Test the memory and the disk of that host: see docs/operate/outages.md."
   - name: HoldfastLosslessSingleCopy
     interval: 1m
     input_series:

@@ -76,7 +76,7 @@ enum Tool {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Run a local replica set, cluster or Sentinel deployment in the foreground
+    /// Run a local replica set, cluster or Sentinel setup in the foreground
     Up(up::Options),
     /// Increment counters, and report lost or repeated writes, errors and downtime
     ///

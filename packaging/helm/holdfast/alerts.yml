@@ -41,7 +41,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within 14 days"
-          description: "Replace it: see docs/operate/tls.md."
+          description: "Replace it: see docs/operate/security.md."
 
   - name: Holdfast memory and persistence
     rules:
@@ -109,7 +109,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has diverged, refuses to resync or cannot load a snapshot"
-          description: "INFO replication gives the cause: see docs/operate/troubleshooting.md."
+          description: "INFO replication gives the cause: see docs/reference/messages.md."
 
   - name: Holdfast lossless mode
     rules:
@@ -119,7 +119,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The shard of {{ $labels.instance }} is {{ $labels.state }} and rejects commands"
-          description: "lossless_reason in INFO gives the cause: see docs/deploy/lossless.md."
+          description: "lossless_reason in INFO gives the cause: see docs/reference/metrics.md."
       - alert: HoldfastLosslessUnguarded
         expr: holdfast_lossless_info{state="unguarded"} == 1
         for: 5m
@@ -150,7 +150,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The copies on {{ $labels.servers }} differ in {{ $labels.keys }}"
-          description: "No majority agrees, so none is repaired: see docs/operate/copies.md."
+          description: "No majority agrees, so none is repaired: see docs/operate/outages.md."
       - alert: HoldfastCopyOutvoted
         expr: >-
           holdfast_lossless_difference_age_seconds < 3000
@@ -160,7 +160,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.servers }} has differed from the other copies in {{ $labels.keys }}"
-          description: "Test the memory and the disk of that host: see docs/operate/copies.md."
+          description: "Test the memory and the disk of that host: see docs/operate/outages.md."
       - alert: HoldfastDeploymentWaiting
         expr: holdfast_deployment_info{state="waiting"} == 1
         for: 15m

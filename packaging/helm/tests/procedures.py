@@ -1,4 +1,4 @@
-"""An operator's mistakes, and the procedures of docs/deploy/kubernetes.md."""
+"""An operator's mistakes, and the procedures of docs/start/kubernetes.md."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-//! Runs the quick start and the setup of each deployment page, as the manual shows them.
+//! Runs the quick start and each setup, as the manual shows them.
 //!
 //! A page marks its fenced blocks with `<!-- run [on HOST...] -->` or `<!-- file NAME on HOST...
 //! -->`. Each host gets a directory, and each of its ports a free port on the loopback address.
@@ -31,56 +31,60 @@ fn the_quick_start_works() {
 #[test]
 fn the_replica_set_setup_and_its_backup_work() {
     let mut runner = PageRunner::new();
-    runner.run_page("docs/deploy/deployment.md");
+    runner.run_page("docs/start/deploy.md");
     assert_eq!(runner.daemons.len(), 3);
     runner.run_page("docs/operate/backup.md");
 }
 
 #[test]
 fn the_replication_setup_works() {
-    assert_eq!(run_page("docs/deploy/replication.md"), 3);
+    assert_eq!(run_page("docs/from-redis/replicaof.md"), 3);
 }
 
 #[test]
 fn the_sentinel_setup_works() {
-    assert_eq!(run_page("docs/deploy/sentinel.md"), 6);
+    assert_eq!(run_page("docs/from-redis/sentinel.md"), 6);
 }
 
 #[test]
 fn the_cluster_setup_works() {
-    assert_eq!(run_page("docs/deploy/cluster.md"), 6);
+    assert_eq!(run_page("docs/from-redis/manual-cluster.md"), 6);
 }
 
 #[test]
 fn a_running_cluster_is_secured_and_restarts() {
     let (mut runner, certificates) = (PageRunner::new(), Certificates::generate());
-    runner.run_page("docs/deploy/cluster.md");
+    runner.run_page("docs/from-redis/manual-cluster.md");
     let files = [certificates.ca(), certificates.cert(), certificates.key()];
     for host in HOSTS {
         for (from, name) in files.iter().zip(["ca.crt", "node.crt", "node.key"]) {
             fs::copy(from, runner.directory(host).join(name)).expect("a copy");
         }
     }
-    runner.run_page("docs/operate/security.md");
+    runner.run_page("docs/from-redis/security.md");
     runner.daemons.clear();
     for host in HOSTS {
         runner.run(host, "holdfast server node1.conf\nholdfast server node2.conf");
     }
     let check =
-        blocks("docs/operate/security.md").into_iter().rfind(|block| block.marker == ["run"]);
+        blocks("docs/from-redis/security.md").into_iter().rfind(|block| block.marker == ["run"]);
     runner.run(DEFAULT_HOST, &check.expect("the last step").text);
 }
 
 #[test]
 fn lossless_mode_is_enabled_changed_and_disabled() {
     let mut runner = PageRunner::new();
-    runner.run_page("docs/deploy/cluster.md");
-    runner.run_page("docs/deploy/lossless.md");
+    runner.run_page("docs/from-redis/manual-cluster.md");
+    let mut steps = blocks("docs/from-redis/convert.md");
+    let disable = steps.pop().expect("the last step");
+    runner.run_blocks(steps);
+    runner.run_page("docs/reference/persistence.md");
+    runner.run_blocks(vec![disable]);
 }
 
 #[test]
 fn the_proxy_setup_works() {
-    assert_eq!(run_page("docs/deploy/proxy.md"), 4);
+    assert_eq!(run_page("docs/from-redis/proxies.md"), 4);
 }
 
 #[test]
@@ -91,7 +95,8 @@ fn the_chinese_readme_shows_the_same_blocks() {
 
 #[test]
 fn the_readme_shows_the_setup_that_is_tested() {
-    let setup = blocks("docs/deploy/deployment.md").remove(0);
+    let setup = blocks("docs/start/deploy.md").into_iter().find(|block| !block.marker.is_empty());
+    let setup = setup.expect("the configuration file");
     assert!(blocks("README.md").iter().any(|block| block.text == setup.text));
 }
 
@@ -140,7 +145,11 @@ impl PageRunner {
     }
 
     fn run_page(&mut self, page: &str) {
-        for Block { marker, text } in blocks(page) {
+        self.run_blocks(blocks(page));
+    }
+
+    fn run_blocks(&mut self, blocks: Vec<Block>) {
+        for Block { marker, text } in blocks {
             let text = text.replace("\\\n", "").replace("cargo run --release --", "holdfast");
             let text = text.replace("holdfast up", &format!("holdfast up --port {UP_PORT}"));
             let marker: Vec<&str> = marker.iter().map(String::as_str).collect();
@@ -153,7 +162,7 @@ impl PageRunner {
                 }
                 ["run"] => self.run(DEFAULT_HOST, &text),
                 ["run", "on", ref on @ ..] => on.iter().for_each(|host| self.run(host, &text)),
-                _ => panic!("{page}: unknown marker {marker:?}"),
+                _ => panic!("unknown marker {marker:?}"),
             }
         }
         assert!(self.daemons.iter_mut().all(|daemon| daemon.exit_status().is_none()));

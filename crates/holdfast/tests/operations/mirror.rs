@@ -85,7 +85,7 @@ fn no_write_is_applied_twice_when_links_break_and_the_mirror_restarts() {
 #[test]
 fn a_switch_to_a_resharded_cluster_loses_nothing_and_is_reversed() {
     let (source, cluster, dir) = (Server::with(&[]), Up::with_node_timeout(30_000), TestDir::new());
-    let page = fs::read_to_string(tree::root().join("docs/operate/mirror.md")).expect("the page");
+    let page = fs::read_to_string(tree::root().join("docs/operate/standby.md")).expect("the page");
     for mut node in (cluster.port..cluster.port + 6).chain([source.port]).map(Client::connect) {
         page.lines().filter(|line| line.starts_with("ACL SETUSER")).for_each(|line| node.ok(line));
     }

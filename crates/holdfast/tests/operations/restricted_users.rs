@@ -32,7 +32,7 @@ fn replica_set(pages: &[&str]) -> (Up, Client) {
 
 #[test]
 fn the_monitor_user_reads_no_secret_and_suffices_for_doctor() {
-    let (up, mut admin) = replica_set(&["dashboard.md"]);
+    let (up, mut admin) = replica_set(&["monitoring.md"]);
     for port in [up.port, up.port + 500] {
         let mut monitor = log_in(port, "monitor PASSWORD");
         for line in ["CONFIG GET *", "CONFIG GET requirepass primaryauth", "ACL LIST"] {

@@ -55,11 +55,11 @@ fn sentinels_of_every_vendor_are_compared() {
     );
 }
 
-/// The rules that docs/operate/dashboard.md gives.
+/// The rules that docs/operate/monitoring.md gives.
 #[test]
 fn the_documented_user_suffices_over_tls() {
     let page =
-        std::fs::read_to_string(testkit::tree::root().join("docs/operate/dashboard.md")).unwrap();
+        std::fs::read_to_string(testkit::tree::root().join("docs/operate/monitoring.md")).unwrap();
     let user = page.lines().find_map(|line| line.strip_prefix("ACL SETUSER ")).unwrap();
     let certificates = Certificates::shared();
     let tls = certificates.tool_args();

@@ -27,7 +27,7 @@
 {{- range dig "spec" "volumeClaimTemplates" list $live }}
 {{- $size := .spec.resources.requests.storage }}
 {{- if and $.Values.persistence.enabled (ne (include "holdfast.bytes" $size) (include "holdfast.bytes" $.Values.persistence.size)) }}
-{{- fail (printf "persistence.size: the StatefulSet has %s, and Kubernetes cannot change that in place. See 'Grow the volumes' in docs/deploy/kubernetes.md" $size) }}
+{{- fail (printf "persistence.size: the StatefulSet has %s, and Kubernetes cannot change that in place. See 'Grow the volumes' in docs/start/kubernetes.md" $size) }}
 {{- end }}
 {{- end }}
 

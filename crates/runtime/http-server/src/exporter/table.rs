@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn every_row_is_valid_and_every_metric_of_holdfast_is_documented() {
-        let manual = include_str!("../../../../../docs/operate/monitoring.md");
+        let manual = include_str!("../../../../../docs/reference/metrics.md");
         for Row { metric, kind, .. } in ROWS.values().flatten() {
             assert!(*kind != Kind::Counter || metric.ends_with("_total"), "{metric}");
             let is_own = metric.starts_with("holdfast_");

@@ -2,7 +2,7 @@
 //!
 //! A consumer has to write before it frees anything: it moves a job to another list, or records the
 //! job that it has popped. If such writes failed, the queue would stay full for good, or the job
-//! would be lost. See docs/operate/memory.md.
+//! would be lost. See docs/reference/memory.md.
 
 use wire::command::{Command, CommandId, flag};
 

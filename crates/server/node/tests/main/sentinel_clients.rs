@@ -48,7 +48,7 @@ fn a_former_primary_refuses_a_message_that_no_subscriber_would_get() {
 
 #[test]
 fn the_acl_rules_of_the_manual_allow_discovery_and_no_failover() {
-    let manual = include_str!("../../../../../docs/clients.md");
+    let manual = include_str!("../../../../../docs/start/connect.md");
     let rules = manual.lines().find(|line| line.starts_with("+sentinel ")).expect("the rules");
     let mut d = Deployment::replica_set();
     let created = d.sent(0, &format!("ACL SETUSER app on >secret {rules}"));

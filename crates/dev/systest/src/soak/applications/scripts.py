@@ -29,7 +29,7 @@ PATIENCE = 5
 SHORT_MS = {-2, *range(500)}
 # The ID that a server has given to an entry of a stream.
 ENTRY_ID = re.compile(rb"(\d{13})-\d+")
-# Lua's own errors have other words here (docs/reference/compatibility.md): the line and the verb must agree.
+# Lua's own errors have other words here (docs/from-redis/compatibility.md): the line and the verb must agree.
 ATTEMPT = re.compile(r"(user_script:\d+: attempt to \w+) .*?(?= script: )")
 CALLS_REDIS = re.compile(r"\bredis\.p?call\b")
 CALL = re.compile(r"""\b(?:redis\.p?call|rcall)\s*\(\s*["'](\w+)["']\s*,\s*([\w.\[\]]+)""")

@@ -1,5 +1,5 @@
 //! Replaces the nodes of a cluster one by one with another implementation while clients write: the
-//! migration and rollback of `docs/operate/migrate.md`.
+//! migration and rollback of `docs/from-redis/migrate.md`.
 
 use super::cluster::Cluster;
 use anyhow::{Result, ensure};

@@ -116,7 +116,7 @@ fn name(mut sentinels: Sentinels, wanted: Option<&str>) -> Result<String, String
         let advice = match (error.is_authentication(), error.is(Code::UnknownCommand)) {
             (true, _) => "",
             (_, true) => "\nSentinels listen on their own ports, by default 26379",
-            _ => "\nStart one with 'holdfast up --sentinel', or see docs/deploy/sentinel.md",
+            _ => "\nStart one with 'holdfast up --sentinel', or see docs/from-redis/sentinel.md",
         };
         format!("cannot query any Sentinel: {}{advice}", error.with_advice("--sentinel-pass"))
     })?;

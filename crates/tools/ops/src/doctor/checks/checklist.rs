@@ -1,5 +1,5 @@
-//! The items of docs/checklist.md: what the defaults cannot provide, and the directives that give
-//! up a safe default. Each remedy has the command that ends the risk.
+//! The items of the checklist in docs/start/deploy.md: what the defaults cannot provide, and the
+//! directives that give up a safe default. Each remedy has the command that ends the risk.
 
 use super::commands::has_config_file;
 use super::{Report, Severity};
@@ -323,8 +323,9 @@ fn plaintext(report: &mut Report<'_>) {
             report.names(&found)
         );
         let remedy = format!(
-            "Follow 'Move with a mirror' in docs/operate/tls.md. With the address of the new \
-             deployment in TARGET, start the copy: holdfast mirror {} \"rediss://${{TARGET:?}}\" \
+            "Follow 'Move a deployment to TLS' in docs/operate/security.md. Or, with the address \
+             of a new deployment in TARGET, start a copy: \
+             holdfast mirror {} \"rediss://${{TARGET:?}}\" \
              --cacert ca.crt --cert node.crt --key node.key --dir mirror",
             quote(&report.name(first))
         );
