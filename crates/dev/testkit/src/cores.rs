@@ -4,7 +4,7 @@
 //! that has moved to the server's core for that moment.
 
 use anyhow::{Context, Result, bail};
-use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+use rustix::thread::{CpuSet, Pid, sched_getaffinity, sched_setaffinity};
 
 const SERVER: usize = 0;
 const GENERATOR: usize = 1;
@@ -39,8 +39,21 @@ pub fn on_all_cores<T>(start: impl FnOnce() -> Result<T>) -> Result<T> {
     result
 }
 
+/// Moves all threads of a running process to the generator's core.
+pub fn move_off_server_core(pid: u32) -> Result<()> {
+    for task in std::fs::read_dir(format!("/proc/{pid}/task"))? {
+        let thread = Pid::from_raw(task?.file_name().to_string_lossy().parse()?);
+        sched_setaffinity(thread, &only(GENERATOR)).context("moving a thread")?;
+    }
+    Ok(())
+}
+
 fn move_to(core: usize) -> Result<()> {
+    sched_setaffinity(None, &only(core)).with_context(|| format!("moving to core {core}"))
+}
+
+fn only(core: usize) -> CpuSet {
     let mut set = CpuSet::new();
     set.set(core);
-    sched_setaffinity(None, &set).with_context(|| format!("moving to core {core}"))
+    set
 }

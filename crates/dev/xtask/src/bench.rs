@@ -7,6 +7,7 @@ mod backup;
 mod batch;
 mod cluster;
 mod collections;
+mod commands;
 mod cpu;
 mod deployed;
 mod load;
@@ -67,6 +68,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Instead { release: Some(release), .. } => release::run(options, release),
         Instead { replica_set: true, .. } => replica_set::run(options),
         Instead { replica_work: true, .. } => replica_work::run(options),
+        Instead { primary: true, .. } => replica_set::run_for_primary(options),
+        Instead { commands: true, .. } => commands::run(options),
         Instead { modules: true, .. } => modules::run(options),
         Instead { overload: true, .. } => overload::run(options),
         Instead { sweep: true, .. } => sweep::run(options),

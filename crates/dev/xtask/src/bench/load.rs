@@ -22,6 +22,9 @@ use super::options::{Case, Operation};
 
 /// The reply timeout.
 pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
+/// The timeouts of one poll.
+const BUSY_POLL: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
+const SLEEP: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
 
 /// Connections to one server, each with the pipeline of the case at hand.
 pub(crate) struct Load {
@@ -32,6 +35,8 @@ pub(crate) struct Load {
     pub(crate) wait: Option<Wait>,
     /// If present, it gets the nanoseconds that each pipeline of the last run has taken.
     pub(crate) latencies: Option<Histogram<u64>>,
+    /// Servers run on the generator's core too, so it sleeps while it waits for replies.
+    pub(crate) shares_core: bool,
 }
 
 /// Commands that wait for replicas, and their replies.
@@ -91,7 +96,8 @@ impl Load {
             let began = Instant::now();
             links.push(Link { stream, socket, batch, written: 0, awaited: 0, hits: None, began });
         }
-        Ok(Self { epoll, links, buffer: vec![0; 256 << 10], wait: None, latencies: None })
+        let buffer = vec![0; 256 << 10];
+        Ok(Self { epoll, links, buffer, wait: None, latencies: None, shares_core: false })
     }
 
     /// Creates a typical application user, and authenticates every connection as it.
@@ -167,7 +173,8 @@ impl Load {
         }
         let mut events = Vec::with_capacity(self.links.len());
         while to_finish > 0 {
-            wait(&self.epoll, &mut events)?;
+            let step = if self.shares_core { SLEEP } else { BUSY_POLL };
+            wait_in_steps(&self.epoll, &mut events, step)?;
             for event in events.drain(..) {
                 let link = &mut self.links[event.data.u64() as usize];
                 link.write()?;
@@ -235,10 +242,13 @@ impl Hits {
 /// Busy-polls for events. If the generator slept, the server would spend CPU time on waking it,
 /// especially in a virtual machine. This core has no other work.
 pub(crate) fn wait(epoll: &OwnedFd, events: &mut Vec<epoll::Event>) -> Result<()> {
-    let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
+    wait_in_steps(epoll, events, BUSY_POLL)
+}
+
+fn wait_in_steps(epoll: &OwnedFd, events: &mut Vec<epoll::Event>, step: Timespec) -> Result<()> {
     let mut since = None;
     loop {
-        match epoll::wait(epoll, spare_capacity(events), Some(&at_once)) {
+        match epoll::wait(epoll, spare_capacity(events), Some(&step)) {
             Ok(0) => {}
             Ok(_) => return Ok(()),
             Err(rustix::io::Errno::INTR) => continue,

@@ -77,6 +77,12 @@ pub(crate) struct Instead {
     /// Compare a replica set with a Valkey primary and two replicas, also behind HAProxy
     #[arg(long, conflicts_with_all = ["acl", "tls", "connections"])]
     pub(crate) replica_set: bool,
+    /// Compare the CPU time of a replica set's primary behind a proxy with a Valkey primary's
+    #[arg(long, conflicts_with_all = ["acl", "tls", "connections"])]
+    pub(crate) primary: bool,
+    /// Compare every data command, on keys of three sizes, with Valkey and Redis 8.8
+    #[arg(long, conflicts_with_all = ["acl", "tls", "connections"])]
+    pub(crate) commands: bool,
     /// Measure the CPU time of reads on replicas, and of the comparison of copies
     #[arg(long, conflicts_with_all = ["acl", "tls"])]
     pub(crate) replica_work: bool,

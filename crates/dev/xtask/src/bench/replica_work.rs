@@ -22,7 +22,8 @@ const COMPARISON_TARGET: f64 = 2.0;
 const DEFAULT_INTERVAL: Duration = Duration::from_hours(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-fn start_proxy(executable: &Path, set: &Deployment, options: &[&str]) -> Result<Server> {
+/// Starts `holdfast proxy --deployment`, and waits until it serves.
+pub(super) fn start_proxy(executable: &Path, set: &Deployment, options: &[&str]) -> Result<Server> {
     let proxy = Server::try_run(TestDir::new(), |_, port| {
         let mut command = Command::new(executable);
         command.args(["proxy", "--deployment", &deployment::peers(set.first, 3)]);
