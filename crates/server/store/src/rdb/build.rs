@@ -4,6 +4,7 @@
 //! detected, and declared counts only select the initial encoding.
 
 mod hash;
+mod large;
 mod list;
 mod set;
 mod zset;
@@ -12,7 +13,6 @@ use super::error::ErrorKind;
 use super::format::{code, type_name};
 use super::reader::{Loaded, Settings};
 use super::ziplist::{Ziplist, Zipmap};
-use crate::map::Map;
 use crate::pack::{self, Element, Pack, PackMut};
 use crate::table::Hasher;
 use crate::value::Packing;
@@ -305,10 +305,4 @@ fn are_same(one: Element<'_>, other: Element<'_>) -> bool {
         // External data may encode an integer as a string.
         _ => one.with(|one| other.with(|other| one == other)),
     }
-}
-
-/// Inserts into a map, failing on a duplicate key.
-fn put_new(map: &mut Map, key: &[u8], value: &[u8], hasher: Hasher) -> Result<(), CollectionError> {
-    let new = map.put(hasher, (hasher.hash(key), key), value, None);
-    if new { Ok(()) } else { Err(CollectionError::Duplicate) }
 }

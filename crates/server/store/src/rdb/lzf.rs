@@ -12,7 +12,7 @@ const REACH: usize = 1 << 13;
 const MATCH: std::ops::RangeInclusive<usize> = 3..=264;
 /// Most bytes that one block carries as they are.
 const LITERALS: usize = 32;
-/// The size of the moves with which short blocks are decompressed.
+/// The size of the moves with which short blocks are copied.
 const STRIDE: usize = 16;
 /// The largest table of past positions has two to the power of this many places.
 const TABLE_BITS: u32 = 14;
@@ -20,7 +20,9 @@ const TABLE_BITS: u32 = 14;
 /// An LZF compressor. Reuse it to avoid reallocating its hash table.
 pub struct Compressor {
     /// Where a hash of three bytes was last seen, counted from `base`; less than that is stale.
-    table: Box<[u32]>,
+    /// It grows with the inputs, because DUMP of a small key would spend most of its time on
+    /// clearing a full table.
+    table: Vec<u32>,
     base: u32,
 }
 
@@ -33,7 +35,7 @@ impl Default for Compressor {
 impl Compressor {
     /// Creates a compressor.
     pub fn new() -> Self {
-        Compressor { table: vec![0; 1 << TABLE_BITS].into_boxed_slice(), base: 1 }
+        Compressor { table: Vec::new(), base: 1 }
     }
 
     /// Appends the compressed `input` to `out`. If that exceeds `limit` bytes, leaves `out`
@@ -43,6 +45,7 @@ impl Compressor {
         let Some(base) = self.base_for(input.len()) else { return false };
         // A small table for a short input stays in the nearest cache.
         let bits = (usize::BITS - input.len().leading_zeros()).clamp(8, TABLE_BITS);
+        self.table.resize(self.table.len().max(1 << bits), 0);
         let table = &mut self.table[..1 << bits];
         let (mut at, mut literals) = (0, 0);
         while at + *MATCH.start() <= input.len() {
@@ -56,7 +59,7 @@ impl Compressor {
                 continue;
             }
             let len = match_len(input, from, at);
-            put_literals(&input[literals..at], out);
+            put_literals(&input[literals..], at - literals, out);
             put_copy(at - from - 1, len - 2, out);
             at += len;
             literals = at;
@@ -72,7 +75,7 @@ impl Compressor {
             out.truncate(start);
             return false;
         }
-        put_literals(&input[literals..], out);
+        put_literals(&input[literals..], rest, out);
         true
     }
 
@@ -108,14 +111,23 @@ fn match_len(input: &[u8], from: usize, at: usize) -> usize {
     len + earlier[len..].iter().zip(&later[len..]).take_while(|(a, b)| a == b).count()
 }
 
-fn put_literals(bytes: &[u8], out: &mut Vec<u8>) {
-    for run in bytes.chunks(LITERALS) {
+/// Appends the first `len` bytes of the input.
+#[inline]
+fn put_literals(input: &[u8], len: usize, out: &mut Vec<u8>) {
+    // Most runs are short, and a copy of a fixed size needs no call.
+    if let Some(stride) = input.first_chunk::<STRIDE>().filter(|_| (1..=STRIDE).contains(&len)) {
+        out.push(len as u8 - 1);
+        out.extend_from_slice(stride);
+        return out.truncate(out.len() - STRIDE + len);
+    }
+    for run in input[..len].chunks(LITERALS) {
         out.push(run.len() as u8 - 1);
         out.extend_from_slice(run);
     }
 }
 
 /// Both numbers as the format counts them: distance less one, length less two.
+#[inline]
 fn put_copy(distance: usize, len: usize, out: &mut Vec<u8>) {
     let high = (distance >> 8) as u8;
     if len < 7 {
@@ -256,9 +268,9 @@ mod tests {
         {
             for tail in [0, 1, STRIDE, 40] {
                 let (mut packed, mut expected) = (Vec::new(), start.clone());
-                put_literals(&start, &mut packed);
+                put_literals(&start, start.len(), &mut packed);
                 put_copy(distance - 1, len - 2, &mut packed);
-                put_literals(&start[..tail], &mut packed);
+                put_literals(&start, tail, &mut packed);
                 (0..len).for_each(|_| expected.push(expected[expected.len() - distance]));
                 expected.extend_from_slice(&start[..tail]);
                 let mut out = vec![0; expected.len()];

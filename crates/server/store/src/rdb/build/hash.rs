@@ -1,6 +1,7 @@
 //! Builds hashes from RDB data.
 
-use super::{CollectionError, Packed, finish_pack, has_room, put_new};
+use super::large::LargeBuilder;
+use super::{CollectionError, Packed, finish_pack, has_room};
 use crate::map::Map;
 use crate::pack::{self, Element, Pack, PackMut, size_of_entry};
 use crate::rdb::reader::{Loaded, Settings};
@@ -10,13 +11,13 @@ use crate::value::{Kind, Large, PACKED_MAX, Packing};
 #[derive(Debug)]
 pub(in crate::rdb) enum HashBuilder {
     Small(Vec<u8>),
-    Large(Map),
+    Large(LargeBuilder<Map>),
 }
 
 impl HashBuilder {
     pub(super) fn new(announced: u64, settings: &Settings) -> Self {
         if announced > settings.thresholds.hash_entries {
-            HashBuilder::Large(Map::default())
+            HashBuilder::Large(LargeBuilder::default())
         } else {
             HashBuilder::Small(pack::EMPTY.to_vec())
         }
@@ -37,7 +38,7 @@ impl HashBuilder {
                 return Ok(());
             }
         }
-        put_new(self.large(settings)?, field, value, settings.hasher)
+        self.large(settings)?.add(field, value, settings.hasher)
     }
 
     pub(super) fn take(
@@ -61,17 +62,17 @@ impl HashBuilder {
         }
         let map = self.large(settings)?;
         packed.pairs(|field, value| {
-            field.with(|field| value.with(|value| put_new(map, field, value, settings.hasher)))
+            field.with(|field| value.with(|value| map.add(field, value, settings.hasher)))
         })
     }
 
     /// Returns the large encoding, converting first if needed.
-    fn large(&mut self, settings: &Settings) -> Result<&mut Map, CollectionError> {
+    fn large(&mut self, settings: &Settings) -> Result<&mut LargeBuilder<Map>, CollectionError> {
         if let HashBuilder::Small(bytes) = self {
-            let mut map = Map::default();
+            let mut map = LargeBuilder::default();
             Packed::of(Pack::new(bytes)).pairs(|field, value| {
                 let hasher = settings.hasher;
-                field.with(|field| value.with(|value| put_new(&mut map, field, value, hasher)))
+                field.with(|field| value.with(|value| map.add(field, value, hasher)))
             })?;
             *self = HashBuilder::Large(map);
         }
@@ -84,7 +85,7 @@ impl HashBuilder {
     pub(super) fn finish(self, settings: &Settings) -> Result<Loaded, CollectionError> {
         Ok(match self {
             HashBuilder::Large(map) if map.is_empty() => Loaded::Empty(Kind::Hash),
-            HashBuilder::Large(map) => Loaded::Large(Large::Hash(map)),
+            HashBuilder::Large(map) => Loaded::Large(Large::Hash(map.finish(settings.hasher)?)),
             HashBuilder::Small(bytes) => finish_pack(Packing::Hash, bytes, settings.hasher)?,
         })
     }
@@ -92,7 +93,7 @@ impl HashBuilder {
     pub(super) fn held(&self) -> usize {
         match self {
             HashBuilder::Small(bytes) => bytes.capacity(),
-            HashBuilder::Large(map) => map.footprint(),
+            HashBuilder::Large(map) => map.held(),
         }
     }
 }

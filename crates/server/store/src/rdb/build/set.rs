@@ -1,6 +1,7 @@
 //! Builds sets from RDB data.
 
-use super::{CollectionError, Packed, finish_pack, has_room, put_new};
+use super::large::LargeBuilder;
+use super::{CollectionError, Packed, finish_pack, has_room};
 use crate::intset::{self, Intset};
 use crate::map::Map;
 use crate::pack::{self, Pack, PackMut, size_of_entry};
@@ -13,7 +14,7 @@ use wire::number::parse_i64;
 pub(in crate::rdb) enum SetBuilder {
     Integers(Vec<u8>),
     Small(Vec<u8>),
-    Large(Map),
+    Large(LargeBuilder<Map>),
 }
 
 /// Bytes of the widest integer.
@@ -26,7 +27,7 @@ impl SetBuilder {
     /// Starts as an intset unless the declared size is too large.
     pub(super) fn new(announced: u64, settings: &Settings) -> Self {
         if announced > settings.thresholds.intset_entries {
-            SetBuilder::Large(Map::default())
+            SetBuilder::Large(LargeBuilder::default())
         } else {
             SetBuilder::Integers(intset::EMPTY.to_vec())
         }
@@ -51,7 +52,7 @@ impl SetBuilder {
                 return Ok(());
             }
         }
-        put_new(self.large(settings)?, text, &[], settings.hasher)
+        self.large(settings)?.add(text, &[], settings.hasher)
     }
 
     /// Converts the intset so that it can hold a non-integer.
@@ -82,7 +83,7 @@ impl SetBuilder {
             return Ok(());
         }
         let map = self.large(settings)?;
-        packed.each(|member| member.with(|member| put_new(map, member, &[], settings.hasher)))
+        packed.each(|member| member.with(|member| map.add(member, &[], settings.hasher)))
     }
 
     pub(super) fn take_integers(
@@ -98,20 +99,20 @@ impl SetBuilder {
     }
 
     /// Returns the large encoding, converting first if needed.
-    fn large(&mut self, settings: &Settings) -> Result<&mut Map, CollectionError> {
-        let mut map = Map::default();
+    fn large(&mut self, settings: &Settings) -> Result<&mut LargeBuilder<Map>, CollectionError> {
+        let mut map = LargeBuilder::default();
         match self {
             SetBuilder::Large(_) => {}
             SetBuilder::Integers(bytes) => {
                 let mut digits = itoa::Buffer::new();
                 for n in Intset::new(bytes).iter() {
-                    put_new(&mut map, digits.format(n).as_bytes(), &[], settings.hasher)?;
+                    map.add(digits.format(n).as_bytes(), &[], settings.hasher)?;
                 }
                 *self = SetBuilder::Large(map);
             }
             SetBuilder::Small(bytes) => {
                 for member in Pack::new(bytes).iter() {
-                    member.with(|text| put_new(&mut map, text, &[], settings.hasher))?;
+                    member.with(|text| map.add(text, &[], settings.hasher))?;
                 }
                 *self = SetBuilder::Large(map);
             }
@@ -125,7 +126,7 @@ impl SetBuilder {
     pub(super) fn finish(self, settings: &Settings) -> Result<Loaded, CollectionError> {
         Ok(match self {
             SetBuilder::Large(map) if map.is_empty() => Loaded::Empty(Kind::Set),
-            SetBuilder::Large(map) => Loaded::Large(Large::Set(map)),
+            SetBuilder::Large(map) => Loaded::Large(Large::Set(map.finish(settings.hasher)?)),
             SetBuilder::Integers(bytes) if Intset::new(&bytes).is_empty() => {
                 Loaded::Empty(Kind::Set)
             }
@@ -137,7 +138,7 @@ impl SetBuilder {
     pub(super) fn held(&self) -> usize {
         match self {
             SetBuilder::Integers(bytes) | SetBuilder::Small(bytes) => bytes.capacity(),
-            SetBuilder::Large(map) => map.footprint(),
+            SetBuilder::Large(map) => map.held(),
         }
     }
 }

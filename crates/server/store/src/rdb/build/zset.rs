@@ -1,5 +1,6 @@
 //! Builds sorted sets from RDB data.
 
+use super::large::LargeBuilder;
 use super::{CollectionError, Packed, are_different, finish_pack};
 use crate::pack::{Element, Pack};
 use crate::rdb::reader::{Loaded, Settings};
@@ -18,7 +19,7 @@ pub(in crate::rdb) enum ZsetBuilder {
     },
     /// Taken over as it was.
     Packed(Vec<u8>),
-    Large(Zset),
+    Large(LargeBuilder<Zset>),
 }
 
 /// What an element takes besides its member.
@@ -27,7 +28,7 @@ const AROUND: usize = size_of::<(Vec<u8>, f64)>();
 impl ZsetBuilder {
     pub(super) fn new(announced: u64, settings: &Settings) -> Self {
         if announced > settings.thresholds.zset_entries {
-            ZsetBuilder::Large(Zset::new(settings.hasher))
+            ZsetBuilder::Large(LargeBuilder::default())
         } else {
             ZsetBuilder::Small { elements: Vec::new(), bytes: 0 }
         }
@@ -47,7 +48,7 @@ impl ZsetBuilder {
                 return Ok(());
             }
         }
-        put_new(self.large(settings.hasher)?, member, score)
+        self.large(settings.hasher)?.add(member, &score.to_le_bytes(), settings.hasher)
     }
 
     pub(super) fn take(
@@ -71,7 +72,7 @@ impl ZsetBuilder {
         let zset = self.large(settings.hasher)?;
         packed.pairs(|member, score| {
             let score = score.with(parse_f64).ok_or(CollectionError::Score)?;
-            member.with(|member| put_new(zset, member, score))
+            member.with(|member| zset.add(member, &score.to_le_bytes(), settings.hasher))
         })
     }
 
@@ -86,11 +87,11 @@ impl ZsetBuilder {
     }
 
     /// Returns the large encoding, converting first if needed.
-    fn large(&mut self, hasher: Hasher) -> Result<&mut Zset, CollectionError> {
+    fn large(&mut self, hasher: Hasher) -> Result<&mut LargeBuilder<Zset>, CollectionError> {
         if let ZsetBuilder::Small { elements, .. } = self {
-            let mut zset = Zset::new(hasher);
+            let mut zset = LargeBuilder::default();
             for (member, score) in elements {
-                put_new(&mut zset, member, *score)?;
+                zset.add(member, &score.to_le_bytes(), hasher)?;
             }
             *self = ZsetBuilder::Large(zset);
         }
@@ -106,7 +107,9 @@ impl ZsetBuilder {
                 return finish_pack(Packing::Zset, bytes, settings.hasher);
             }
             ZsetBuilder::Large(zset) if zset.is_empty() => return Ok(Loaded::Empty(Kind::Zset)),
-            ZsetBuilder::Large(zset) => return Ok(Loaded::Large(Large::Zset(Box::new(zset)))),
+            ZsetBuilder::Large(zset) => {
+                return Ok(Loaded::Large(Large::Zset(Box::new(zset.finish(settings.hasher)?))));
+            }
             ZsetBuilder::Small { elements, .. } if elements.is_empty() => {
                 return Ok(Loaded::Empty(Kind::Zset));
             }
@@ -134,13 +137,9 @@ impl ZsetBuilder {
         match self {
             ZsetBuilder::Small { elements, bytes } => elements.capacity() * AROUND + bytes,
             ZsetBuilder::Packed(bytes) => bytes.capacity(),
-            ZsetBuilder::Large(zset) => zset.footprint(),
+            ZsetBuilder::Large(zset) => zset.held(),
         }
     }
-}
-
-fn put_new(zset: &mut Zset, member: &[u8], score: f64) -> Result<(), CollectionError> {
-    if zset.put(member, score) { Ok(()) } else { Err(CollectionError::Duplicate) }
 }
 
 /// Whether an element comes ahead of another.
