@@ -1,5 +1,6 @@
 //! State shared by all simulated processes: time, RNG, event queue, network and disks.
 
+use crate::clock::MonotonicClock;
 use crate::disk::Disk;
 use crate::file_queues::LogSync;
 use crate::network::{Holder, InFlight, Link, Network, Packet, StreamId};
@@ -8,7 +9,7 @@ use crate::queue::Queue;
 use crate::rng::SimRng;
 use crate::transcript::Entry;
 use crate::world::HostId;
-use machine::{Address, AnyMessage, FileOp, Instant, Now, Span, Ticket, UnixMicros};
+use machine::{Address, AnyMessage, FileOp, Now, Span, Ticket, UnixMicros};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -38,6 +39,7 @@ pub(crate) struct Host {
     pub(crate) inbound: InboundPolicy,
     pub(crate) up: bool,
     pub(crate) disk: Disk,
+    pub(crate) clock: MonotonicClock,
     /// How far its wall clock is off, in microseconds.
     pub(crate) wall_offset: i64,
     /// Bytes it has sent to other hosts, by the port that accepted the connection.
@@ -109,7 +111,7 @@ impl Core {
     /// Both clocks, as `host` shows them.
     pub(crate) fn now(&self, host: HostId) -> Now {
         let wall = (EPOCH + self.time / 1000).saturating_add_signed(self.hosts[host.0].wall_offset);
-        Now { mono: Instant(self.time), wall: UnixMicros(wall) }
+        Now { mono: self.hosts[host.0].clock.read(self.time), wall: UnixMicros(wall) }
     }
 
     pub(crate) fn schedule(&mut self, at: u64, what: SimEvent) {

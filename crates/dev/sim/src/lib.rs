@@ -10,6 +10,7 @@
 #![forbid(unsafe_code)]
 
 mod actions;
+mod clock;
 mod core;
 mod disk;
 mod events;

@@ -237,7 +237,7 @@ impl Process {
             self.wake(core);
         }
         if let Some(at) = self.machine.as_ref().and_then(|m| m.deadline()) {
-            self.turn_by(at.0, core);
+            self.turn_by(core.hosts[self.host.0].clock.time_of(at), core);
         }
     }
 

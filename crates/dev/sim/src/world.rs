@@ -1,5 +1,6 @@
 //! The simulator's public API: create hosts and processes, advance time and inject faults.
 
+use crate::clock::MonotonicClock;
 use crate::core::{Core, Host, InboundPolicy};
 use crate::disk::{Disk, OpenFiles};
 use crate::events::{dispatch, fail_connect, notify_ready};
@@ -68,6 +69,7 @@ impl World {
             inbound: InboundPolicy::Open,
             up: true,
             disk,
+            clock: MonotonicClock::default(),
             wall_offset: 0,
             sent: BTreeMap::new(),
             cpu: None,
@@ -348,6 +350,12 @@ impl World {
     pub fn step_clock(&mut self, host: HostId, micros: i64) {
         self.core.record(Some(host), format!("the wall clock steps by {micros} us"));
         self.core.hosts[host.0].wall_offset += micros;
+    }
+
+    /// Makes a host's monotonic clock run at `ppm` millionths of the true rate.
+    pub fn set_clock_rate(&mut self, host: HostId, ppm: u64) {
+        self.core.record(Some(host), format!("the monotonic clock runs at {ppm} ppm"));
+        self.core.hosts[host.0].clock.set_rate(ppm, self.core.time);
     }
 
     /// Puts a file on a host's disk, in place of what is there.

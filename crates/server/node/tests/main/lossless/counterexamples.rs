@@ -238,3 +238,28 @@ fn a_late_confirmation_releases_no_later_read() {
     assert_never_stale(&mut d, &[1], Span::secs(6));
     assert_eq!(replies(&early), ["1"]);
 }
+
+/// Rule 17: the primary's clock runs 4.5% slower than the witnesses', so its lease lasts longer
+/// than theirs.
+#[test]
+fn a_primary_with_a_slow_clock_does_not_read_after_its_successor_has_written() {
+    for phase in [0, 50, 100, 150] {
+        let mut d = shard(volatile);
+        assert_eq!(d.ask(1, "CONFIG SET min-replicas-to-write 0"), "OK");
+        d.world.set_clock_rate(d.hosts[0], 955_000);
+        d.world.run_for(Span::millis(1000 + phase));
+        cut(&mut d, 0, &[1, 2, 3, 4]);
+        let (writer, reader) = (d.client(1), d.client(0));
+        let has_written = || replies(&writer).contains(&"OK".into());
+        for _ in 0..1500 {
+            if !has_written() {
+                say(&writer, "SET old 2");
+            } else if reader.borrow().outgoing.is_empty() {
+                say(&reader, "GET old");
+            }
+            d.world.run_for(Span::millis(2));
+        }
+        assert!(has_written(), "{}", d.tail());
+        assert_eq!(count_current(&d, &reader), 0);
+    }
+}
