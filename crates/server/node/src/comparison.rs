@@ -31,6 +31,21 @@ pub(crate) struct DigestJob {
     pub(crate) replication_id: ReplicationId,
 }
 
+/// Why this server's copy has to be replaced by a full resync.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Flaw {
+    Outvoted,
+    /// It lacks the deployment's hash seed, so no comparison would end.
+    OwnHashSeed,
+}
+
+struct Replacement {
+    copy: CopyId,
+    flaw: Flaw,
+    /// When a primary next asks to be replaced.
+    handover: Instant,
+}
+
 /// Every copy learns of each result, so the schedule and the results survive a failover.
 pub(crate) struct Comparison {
     /// The number of the last range that this server has asked for.
@@ -46,8 +61,8 @@ pub(crate) struct Comparison {
     is_unresolved: bool,
     differences: u64,
     last_difference: Option<(Difference, Instant)>,
-    /// This server's copy, if it has been outvoted, and when it next asks to be replaced.
-    outvoted: Option<(CopyId, Instant)>,
+    replacement: Option<Replacement>,
+    has_replaced_for_seed: bool,
 }
 
 /// The primary.
@@ -64,7 +79,8 @@ impl Comparison {
             is_unresolved: false,
             differences: 0,
             last_difference: None,
-            outvoted: None,
+            replacement: None,
+            has_replaced_for_seed: false,
         }
     }
 
@@ -153,21 +169,32 @@ impl Comparison {
         let Some(difference) = difference else { return };
         if difference.outvoted.contains(&own) {
             let delay = if difference.outvoted.len() > 1 { FIRST_HANDOVER } else { Span(0) };
-            self.outvoted = Some((own, now.mono + delay));
+            let handover = now.mono + delay;
+            self.replacement = Some(Replacement { copy: own, flaw: Flaw::Outvoted, handover });
         }
         self.differences += 1;
         self.last_difference = Some((difference, now.mono));
     }
 
-    /// Whether this copy has to be replaced. Any resync changes the copy ID.
-    pub(crate) fn is_outvoted(&self, own: CopyId) -> bool {
-        self.outvoted.is_some_and(|(copy, _)| copy == own)
+    /// This copy lacks the deployment's hash seed. Returns whether it is replaced for that, which
+    /// happens only once, because a resync may not change the seed either.
+    pub(crate) fn on_own_hash_seed(&mut self, own: CopyId, now: Instant) -> bool {
+        if self.flaw(own).is_some() || std::mem::replace(&mut self.has_replaced_for_seed, true) {
+            return false;
+        }
+        self.replacement = Some(Replacement { copy: own, flaw: Flaw::OwnHashSeed, handover: now });
+        true
     }
 
-    /// Whether an outvoted primary should ask for a failover now.
+    /// Why this copy has to be replaced, if it has to. Any resync changes the copy ID.
+    pub(crate) fn flaw(&self, own: CopyId) -> Option<Flaw> {
+        self.replacement.as_ref().filter(|due| due.copy == own).map(|due| due.flaw)
+    }
+
+    /// Whether a primary with such a copy should ask for a failover now.
     pub(crate) fn take_due_handover(&mut self, now: Instant) -> bool {
-        let due = self.outvoted.as_mut().filter(|(_, at)| *at <= now);
-        due.map(|(_, at)| *at = now + HANDOVER_RETRY).is_some()
+        let due = self.replacement.as_mut().filter(|due| due.handover <= now);
+        due.map(|due| due.handover = now + HANDOVER_RETRY).is_some()
     }
 
     /// Writes the INFO fields.

@@ -4,7 +4,7 @@
 
 use super::Member;
 use crate::clustering::takeover_request;
-use crate::comparison::{Difference, Note, RangeRequest, Step, encode_report, parse_report};
+use crate::comparison::{Difference, Flaw, Note, RangeRequest, Step, encode_report, parse_report};
 use crate::node::Node;
 use crate::recovery::Purpose;
 use crate::request::RequestContext;
@@ -18,6 +18,8 @@ use store::comparison::{CapturedRange, Position};
 use wire::reply::Reply;
 
 const NOT_PRIMARY: &str = "ERR Only the primary of a deployment's shard compares its copies";
+const LOST_SEED: &str = "This server has loaded its keys without the deployment's hash seed, \
+    because its settings file was damaged. It resyncs to take that seed";
 const ONE_COPY: &str = "ERR This shard has no in-sync replica to compare with";
 
 /// The primary.
@@ -42,9 +44,17 @@ impl Node {
             return;
         }
         let may_write_note = self.member.is_elected() && self.may(Operation::Expire);
+        // With fewer copies, a resync would leave the shard without a second one.
+        let needs_seed = self.has_lost_hash_seed() && self.member.copy_count() > 2;
         let Member { comparison, lossless, .. } = self.member.get_mut();
-        if comparison.is_outvoted(lossless.copy_id()) {
-            return self.replace_outvoted_copy(now, out);
+        if needs_seed && comparison.on_own_hash_seed(lossless.copy_id(), now.mono) {
+            out.log(Level::Notice, format_args!("{LOST_SEED}"));
+        }
+        match comparison.flaw(lossless.copy_id()) {
+            Some(flaw) if flaw == Flaw::Outvoted || needs_seed => {
+                return self.replace_copy(flaw, now, out);
+            }
+            _ => {}
         }
         let interval = self.config.deployment.compare_interval;
         comparison.follow_schedule(self.role.is_primary(), interval, now.mono);
@@ -149,10 +159,12 @@ impl Node {
         comparison.on_end(difference, lossless.copy_id(), now);
     }
 
-    /// A replica saves its data and resyncs. A primary first hands its role over.
-    fn replace_outvoted_copy(&mut self, now: Now, out: &mut Out) {
+    /// A replica resyncs, and saves its data if that differs. A primary first hands its role over.
+    fn replace_copy(&mut self, flaw: Flaw, now: Now, out: &mut Out) {
         if self.role.is_replica() && self.primary_link.is_up() && !self.failover.is_on() {
-            self.rescue.request(Purpose::Outvoted);
+            if flaw == Flaw::Outvoted {
+                self.rescue.request(Purpose::Outvoted);
+            }
             self.member.taint();
             self.member.wake_shard();
         } else if self.may(Operation::Expire)

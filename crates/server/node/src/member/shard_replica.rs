@@ -117,8 +117,9 @@ impl Node {
         let is_read_only = self.config.replica.read_only && self.config.memory.replica_ignores;
         let is_tainted = self.member.is_enrolled() && self.member.get().lossless.is_tainted();
         if is_tainted && is_read_only && self.primary_link.is_up() {
-            let text = "Requesting a full resync, because this replica has had local writes";
-            out.log(Level::Notice, format_args!("{text} and cannot join the in-sync set"));
+            let text = "Requesting a full resync to join the in-sync set. Unless an earlier line \
+                        names another cause, this replica has had local writes";
+            out.log(Level::Notice, format_args!("{text}"));
             self.drop_link(now, out);
             self.stream.mark_unsynced();
         }

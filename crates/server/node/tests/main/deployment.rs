@@ -24,7 +24,7 @@ pub(crate) struct Deployment {
     pub(crate) hosts: Vec<HostId>,
     pub(crate) machines: Vec<Address>,
     settings_files: Vec<SettingsFile>,
-    clients: HostId,
+    pub(crate) clients: HostId,
     desks: Vec<Client>,
     chatters: Vec<Client>,
     /// The highest offset seen, by server and replication ID.
@@ -66,6 +66,7 @@ fn machine(
     config.admission.debug_command = config::Allowed::Yes;
     adjust(&mut config);
     let settings = match &*settings_file.borrow() {
+        Some(content) if content.is_empty() => SharedSettings::after_damage(&config),
         Some(content) => SharedSettings::load(content, &mut config).expect("a valid file").0,
         None => SharedSettings::new(&config),
     };

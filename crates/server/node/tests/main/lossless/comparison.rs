@@ -237,3 +237,29 @@ fn a_primary_is_not_replaced_for_the_local_writes_of_its_scripts() {
     d.world.run_for(Span::secs(10));
     assert_eq!((d.info(0, "role"), d.ask(0, "GET local")), ("master".into(), "1".into()));
 }
+
+#[test]
+fn a_copy_that_has_lost_the_hash_seed_with_its_settings_resyncs_and_is_compared() {
+    for is_primary in [false, true] {
+        let mut d = Deployment::replica_set();
+        run(&mut d, 0, &["SET old 1"]);
+        d.world.write_file(d.hosts[2], "settings-6379.conf", b"");
+        if is_primary {
+            // A failover reaches it before it has learnt of the seed.
+            d.world.kill(d.machines[2]);
+            run(&mut d, 1, &["CONFIG SET replica-priority 0"]);
+            d.world.kill(d.machines[0]);
+            d.start_again(2);
+            d.wait(2, "role", "master");
+            run(&mut d, 1, &["CONFIG SET replica-priority 100"]);
+            d.start_again(0);
+        } else {
+            d.restart(2);
+        }
+        d.world.run_for(Span::secs(30));
+        assert_eq!(d.info(2, "deployment_hash_seed"), "shared", "{}", d.tail());
+        let primary = (0..3).find(|server| d.info(*server, "role") == "master").unwrap();
+        assert_eq!((d.count(primary, "lossless_copies"), compare(&mut d, primary)), (3, None));
+        assert_eq!(d.ask(2, "GET old"), "1");
+    }
+}

@@ -42,8 +42,8 @@ fn settings(report: &mut Report<'_>) {
         .collect();
     if !own.is_empty() {
         let message = format!(
-            "The keys on {} were loaded without the deployment's hash seed, so a SCAN across a \
-             failover can miss some.",
+            "The keys on {} were loaded without the deployment's hash seed, so they cannot be \
+             compared with other copies, and a SCAN across a failover can miss some.",
             report.names(&own)
         );
         report.add(
