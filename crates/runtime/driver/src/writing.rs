@@ -117,7 +117,19 @@ impl<M: Machine> Executor<M> {
         if conn.blocked || matches!(conn.direction, Direction::Connecting(_)) {
             return;
         }
+        let (opened, unfinished) = (self.out.opened(), &self.barriers.unfinished);
         let (output, pool) = self.out.output_of(id);
+        // A held reply is looked at whenever any barrier opens, so that must cost little.
+        if output.plain().is_none()
+            && !output.open_gates(|gate| opened.include(gate, |op| !unfinished.contains(&op)))
+            && output.queued() > 0
+            && conn.broken.is_none()
+        {
+            if !std::mem::replace(&mut conn.gated, true) {
+                self.pending.gated.push(id);
+            }
+            return;
+        }
         if let Some(bytes) = output.plain()
             && !bytes.is_empty()
             && conn.broken.is_none()

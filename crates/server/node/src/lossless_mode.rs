@@ -2,6 +2,7 @@
 
 mod copy;
 mod expiry_window;
+mod flight;
 mod generation;
 mod held_replies;
 mod info;

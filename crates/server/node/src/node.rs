@@ -445,10 +445,7 @@ impl Node {
         }
         self.send_push_messages(out);
         self.advance_message_history(now.mono, out);
-        self.replicate_replies();
-        self.write_aof(now, out);
-        self.release_replies(now, out);
-        self.emit_stream(now, out);
+        self.pass_on_writes(now, out);
         self.check_failover(now, out);
         self.check_shutdown(now, out);
         if self.config.repl.min_replicas > 0 {

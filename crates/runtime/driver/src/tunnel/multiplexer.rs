@@ -15,8 +15,10 @@ const WINDOW: usize = 256 << 10;
 const FULL_OUTPUT: usize = 256 << 10;
 /// More unwritten output means that the peer opens connections and does not read the answers.
 const MAX_OUTPUT: usize = 1 << 20;
-/// An empty buffer keeps at most this capacity, or four times what it has held last.
+/// The empty input buffer of a connection keeps at most this capacity.
 const KEPT_CAPACITY: usize = 4 << 10;
+/// The same for the output of a tunnel, unless it has just held a quarter of its capacity.
+const KEPT_OUTPUT_CAPACITY: usize = 64 << 10;
 
 /// What a frame means for the driver.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -85,7 +87,7 @@ impl Multiplexer {
 
     pub(super) fn on_written(&mut self, len: usize) {
         self.output.drain(..len);
-        if self.output.is_empty() && self.output.capacity() > KEPT_CAPACITY.max(4 * len) {
+        if self.output.is_empty() && self.output.capacity() > KEPT_OUTPUT_CAPACITY.max(4 * len) {
             self.output = Vec::new();
         }
     }

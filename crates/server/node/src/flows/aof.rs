@@ -141,18 +141,15 @@ impl Node {
     }
 
     /// Writes this event-loop iteration's changes to the AOF and advances a rewrite.
-    pub(crate) fn write_aof(&mut self, now: Now, out: &mut Out) {
+    pub(super) fn write_aof(&mut self, now: Now, out: &mut Out) {
         if self.files.aof().is_off() && !self.files.may_reload() {
             return self.files.aof_mut().update_pressure(&mut self.sessions, out);
         }
         if self.switches.slow_writes > Span(0) && self.files.aof().is_behind(&self.stream) {
             out.act(Action::Stall { span: self.switches.slow_writes });
         }
-        let activity = ServerActivity {
-            is_saving: self.snapshot.is_running(),
-            accepts_writes: !(self.role.is_replicating() && self.config.replica.read_only),
-        };
-        self.files.aof_mut().write(&self.stream, &self.config.aof, activity, now, out);
+        self.files.aof_mut().write(&self.stream, &self.config.aof, now, out);
+        self.sync_aof(now, out);
         self.files.aof_mut().update_pressure(&mut self.sessions, out);
         if self.files.may_reload() {
             return self.begin_reload(now, out);
@@ -160,13 +157,22 @@ impl Node {
         let (config, ids) = (&self.config.aof, &mut self.file_ids);
         // A base must not hold half of a script's writes: all of them follow in the incremental
         // file.
-        if !activity.is_saving
+        if !self.snapshot.is_running()
             && self.scripting.paused().is_none()
             && !self.files.is_loading()
             && self.files.aof_mut().advance(config, ids, now, out)
         {
             self.begin_base(now, out);
         }
+    }
+
+    /// Advances the fsync of the changes that have been written, and releases their replies.
+    pub(super) fn sync_aof(&mut self, now: Now, out: &mut Out) {
+        let activity = ServerActivity {
+            is_saving: self.snapshot.is_running(),
+            accepts_writes: !(self.role.is_replicating() && self.config.replica.read_only),
+        };
+        self.files.aof_mut().sync(&self.config.aof, activity, now, out);
     }
 
     /// Saves the data as a new base of the append-only file.

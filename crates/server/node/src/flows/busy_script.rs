@@ -29,10 +29,7 @@ impl Node {
         if let Some(clustering) = &mut self.clustering {
             clustering.check_lease(self.turn_began, now.mono, out);
         }
-        self.replicate_replies();
-        self.write_aof(now, out);
-        self.release_replies(now, out);
-        self.emit_stream(now, out);
+        self.pass_on_writes(now, out);
         // A shutdown that saves was requested before the script began, so the script only reads.
         self.check_shutdown(now, out);
         self.memory.free(&mut self.data.keyspace, out);

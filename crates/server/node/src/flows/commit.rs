@@ -169,9 +169,29 @@ impl Node {
         }
     }
 
-    /// Acknowledges the offset to the primary and feeds the replicas, after each event-loop
-    /// iteration.
-    pub(crate) fn emit_stream(&mut self, now: Now, out: &mut Out) {
+    /// At the end of an event-loop iteration, passes its writes to the AOF and the replicas, and
+    /// releases the replies that no longer have to wait for them.
+    #[inline]
+    pub(crate) fn pass_on_writes(&mut self, now: Now, out: &mut Out) {
+        self.replicate_replies();
+        if self.member.delays_flight(self.stream.end(), now.mono) {
+            // This iteration may have brought the acknowledgement for which the writes wait.
+            self.release_replies(now, out);
+            if self.member.delays_flight(self.stream.end(), now.mono) {
+                self.sync_aof(now, out);
+                return self.answer_waits(now, out);
+            }
+        }
+        self.write_aof(now, out);
+        self.release_replies(now, out);
+        self.emit_stream(now, out);
+        if let Some(held) = self.member.held_mut() {
+            held.on_flight_sent(self.stream.end());
+        }
+    }
+
+    /// Acknowledges the offset to the primary and feeds the replicas.
+    fn emit_stream(&mut self, now: Now, out: &mut Out) {
         self.primary_link.acknowledge(self.ack_offsets(), now.mono, out);
         self.answer_waits(now, out);
         self.stream.emit_messages();

@@ -5,6 +5,7 @@
 //! primary's [confirmation](crate::replica_reads).
 
 use super::expiry_window::ExpiryWindow;
+use super::flight::Flights;
 use super::replica_work::ReplicaWork;
 use crate::backpressure::Backpressure;
 use crate::data::EXPIRY_SHARE;
@@ -49,6 +50,7 @@ pub(crate) struct HeldReplies {
     is_stuck: bool,
     replica_work: ReplicaWork,
     expiry: ExpiryWindow,
+    flights: Flights,
     pressure: Backpressure,
 }
 
@@ -71,6 +73,7 @@ impl Default for HeldReplies {
             is_stuck: false,
             replica_work: ReplicaWork::default(),
             expiry: ExpiryWindow::default(),
+            flights: Flights::default(),
             pressure: Backpressure::new(Awaited::HeldReplies, MAX_BYTES, warning),
         }
     }
@@ -90,6 +93,7 @@ impl HeldReplies {
         self.inherited_offset = end;
         self.replica_work = ReplicaWork::default();
         self.expiry = ExpiryWindow::default();
+        self.flights = Flights::default();
         self.record_change();
     }
 
@@ -103,6 +107,7 @@ impl HeldReplies {
     pub(crate) fn record_write(&mut self, key: Option<Hash>) -> u64 {
         let batch = self.batches.open_for_client();
         self.recent.note(key, batch);
+        self.flights.add_write();
         batch
     }
 
@@ -270,6 +275,24 @@ impl HeldReplies {
         }
     }
 
+    /// Whether the replication stream up to `end` waits for the commit of the last
+    /// [flight](super::flight).
+    pub(crate) fn delays_flight(&mut self, end: u64, now: Instant) -> bool {
+        let oldest = self.batches.oldest().map(|batch| (batch.number, batch.since));
+        self.flights.must_wait(end, oldest, now)
+    }
+
+    /// The replicas and the AOF have been passed everything up to this replication offset.
+    pub(crate) fn on_flight_sent(&mut self, end: u64) {
+        self.flights.on_sent(self.batches.last(), end);
+    }
+
+    /// When an iteration has to end next.
+    #[inline]
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.flights.deadline()
+    }
+
     /// The bytes before replication offset `end` that do not count towards a replica's output
     /// limit. The backpressure bounds them, and their clients wait until the replicas have them.
     pub(crate) fn exempt_bytes(&self, end: u64, now: Instant) -> u64 {
@@ -324,6 +347,7 @@ impl HeldReplies {
     pub(crate) fn end(&mut self, sessions: &mut Sessions, out: &mut Out) {
         (self.is_on, self.is_stuck) = (false, false);
         self.batches.end_all();
+        self.flights = Flights::default();
         self.readers.clear();
         out.committed(self.batches.ended());
         self.pressure.update(0, sessions, out);

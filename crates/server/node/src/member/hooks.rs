@@ -37,19 +37,20 @@ impl OptionalMember {
     pub(crate) fn deadline(&self, has_yielded_script: bool) -> Option<Instant> {
         #[rustfmt::skip]
         let Member {
-            lossless, manager, proxy_route, changes, verification, replica_reads,
+            lossless, manager, proxy_route, changes, verification, replica_reads, held,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
-            held: _, reply_table: _, retirements: _, comparison: _,
+            reply_table: _, retirements: _, comparison: _,
             // Their timeouts are checked whenever the manager polls.
             libraries: _, user_handover: _,
             // These have no timeout.
             profile: _, reliance: _, witness: _, trust_code: _, indexes: _, other_lease_seen: _,
         } = self.member.as_deref()?;
         if has_yielded_script {
-            return lossless.deadline();
+            return crate::flows::earliest(&[lossless.deadline(), held.deadline()]);
         }
         crate::flows::earliest(&[
             lossless.deadline(),
+            held.deadline(),
             lossless.mode().is_declared().then(|| manager.deadline()),
             proxy_route.deadline(),
             changes.deadline(),

@@ -256,6 +256,12 @@ impl OptionalMember {
         self.held_mut().map_or(0, HeldReplies::record_change)
     }
 
+    /// See [`HeldReplies::delays_flight`].
+    #[inline]
+    pub(crate) fn delays_flight(&mut self, end: u64, now: Instant) -> bool {
+        self.held_mut().is_some_and(|held| held.delays_flight(end, now))
+    }
+
     /// See [`HeldReplies::await_all_writes`].
     pub(crate) fn await_all_writes(&self, session: &mut Session) {
         if let Some(held) = self.held() {

@@ -637,18 +637,29 @@ impl Aof {
         }
     }
 
-    /// At the end of an event-loop iteration, submits new writes, fsyncs according to `appendfsync`
-    /// and releases the replies that no longer have to wait.
+    /// Submits the new writes.
     pub(crate) fn write(
         &mut self,
         stream: &ReplicationStream,
+        config: &config::Aof,
+        now: Now,
+        out: &mut Out,
+    ) {
+        if let Some(writer) = &mut self.writer {
+            writer.write(stream, config.timestamps.then(|| now.wall.secs()), out);
+        }
+    }
+
+    /// At the end of an event-loop iteration, fsyncs according to `appendfsync` and releases the
+    /// replies that no longer have to wait.
+    pub(crate) fn sync(
+        &mut self,
         config: &config::Aof,
         activity: ServerActivity,
         now: Now,
         out: &mut Out,
     ) {
         let Some(writer) = &mut self.writer else { return };
-        writer.write(stream, config.timestamps.then(|| now.wall.secs()), out);
         let skips_fsync = activity.is_saving && config.no_fsync_on_rewrite;
         let policy = if skips_fsync { FsyncPolicy::No } else { fsync_policy(config) };
         self.fsync_always = policy == FsyncPolicy::Always;

@@ -5,6 +5,7 @@ mod administration;
 mod comparison;
 mod copies;
 mod counterexamples;
+mod flights;
 mod replica_reads;
 mod replies;
 mod roles;
