@@ -254,13 +254,19 @@ impl Forwarder {
 
     /// Starts connecting to the client's server, replacing any attempt in progress.
     fn connect(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
-        let decrypts = self.decrypts();
+        let is_optional = self.replica_set.as_ref().is_some_and(|route| route.is_tls_optional);
+        let may_use_tls = self.decrypts() || is_optional;
         let Some(waiting) = self.waiting.get_mut(&conn) else { return };
         if let Some(old) = waiting.reach.take() {
             self.attempts.remove(&old.token());
             self.tunnels.on_timeout(waiting.path, now);
         }
         waiting.path = Path::Direct;
+        // This precedes the wait for a primary, whose error a TLS client could not read otherwise.
+        if waiting.is_new && may_use_tls {
+            self.forget(conn);
+            return out.act(Action::StartTls { conn, is_optional });
+        }
         let is_interrupted = waiting.client.is_interrupted();
         let late = waiting.since + if is_interrupted { RESUME_TIMEOUT } else { CONNECT_TIMEOUT };
         let route = self.ports.route(&waiting.client.route).filter(|_| now < late);
@@ -278,11 +284,6 @@ impl Forwarder {
         }
         if target.port == 0 {
             return self.reschedule(conn, late);
-        }
-        let is_optional = self.replica_set.as_ref().is_some_and(|route| route.is_tls_optional);
-        if waiting.is_new && (decrypts || is_optional) {
-            self.forget(conn);
-            return out.act(Action::StartTls { conn, is_optional });
         }
         if let Some(route) = &self.replica_set {
             waiting.client.transport.follow(&route.tls);

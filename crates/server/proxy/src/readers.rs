@@ -3,15 +3,20 @@
 //! A read is kept until the replica has answered it. After any failure the primary gets the reads
 //! that are left, so the client notices only a delay.
 
+mod tunnel;
+
 use crate::client::Client;
 use crate::greeting::{Greeting, Purpose};
 use connector::{ConnectAttempt, RouteTls, Target};
 use core::net::IpAddr;
-use machine::{ConnId, Instant, Out, Span, Token};
+use machine::{Action, ConnId, Instant, Out, Span, Token};
 use session::ClientSettings;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use tunnel::{Path, ReplicaTunnel};
+use wire::proxied::{TUNNEL, TUNNEL_ACCEPTED};
 use wire::reply_scanner::ReplyScanner;
+use wire::request::encode;
 
 /// Tokens of connection attempts are at least this.
 const TOKENS: u64 = 1 << 59;
@@ -42,6 +47,7 @@ pub(crate) struct Readers {
     clients: BTreeMap<ConnId, ConnId>,
     attempts: BTreeMap<Token, ConnId>,
     count: u64,
+    tunnel: ReplicaTunnel,
     avoided_until: Instant,
     next_check: Option<Instant>,
 }
@@ -55,6 +61,7 @@ struct Reader {
 struct Link {
     target: Target,
     attempt: ConnectAttempt,
+    path: Path,
     conn: Option<ConnId>,
     greeting: Greeting,
     /// The client's settings that the replica has been sent, and the replies that are due for them.
@@ -111,7 +118,9 @@ impl Readers {
             }
             return false;
         }
-        now >= reader.avoided_until.max(self.avoided_until)
+        // A connection that began now would stay outside the tunnel.
+        let awaits_tunnel = reader.link.is_none() && self.tunnel.is_opening();
+        !awaits_tunnel && now >= reader.avoided_until.max(self.avoided_until)
     }
 
     /// Sends a read that has been [accepted](Readers::accepts), after the state of its client.
@@ -156,19 +165,23 @@ impl Readers {
         now: Instant,
         out: &mut Out,
     ) {
+        // A tunnel for one client would only add a round trip to its connect.
+        let is_alone = self.by_client.len() == 1;
         let Some(reader) = self.by_client.get_mut(&conn) else { return };
         self.count += 1;
         let (token, mut unsent) = (Token(TOKENS | self.count), Vec::new());
         self.attempts.insert(token, conn);
+        let uses_tls = client.uses_tls();
+        let path =
+            if is_alone || uses_tls { Path::Direct } else { self.tunnel.join(replica, token, now) };
+        let attempt = match path {
+            Path::InTunnel(name) => ConnectAttempt::in_tunnel(name, token, out),
+            _ => ConnectAttempt::begin_with(replica.target, replica.source, uses_tls, token, out),
+        };
         reader.link = Some(Link {
             target: replica.target.clone(),
-            attempt: ConnectAttempt::begin_with(
-                replica.target,
-                replica.source,
-                client.uses_tls(),
-                token,
-                out,
-            ),
+            attempt,
+            path,
             conn: None,
             greeting: Greeting::begin(
                 &client.transport,
@@ -217,6 +230,11 @@ impl Readers {
     pub(crate) fn connected(&mut self, client: ConnId, conn: ConnId, out: &mut Out) {
         let Some(link) = self.link_mut(client) else { return out.close(conn) };
         link.conn = Some(conn);
+        if let Path::OpensTunnel(_) = link.path {
+            let mut request = Vec::new();
+            encode(&["DEPLOYMENT", "PROXIED", TUNNEL], &mut request);
+            out.queue(conn, &request);
+        }
         link.flush(out);
         let token = link.attempt.token();
         self.attempts.remove(&token);
@@ -236,6 +254,9 @@ impl Readers {
     ) -> Result<usize, Failure> {
         let link = self.link_mut(client).ok_or(Failure::None)?;
         link.progressed = now;
+        if let Path::OpensTunnel(name) = link.path {
+            return self.on_tunnel_answer(client, name, bytes, now, out);
+        }
         let mut at = link.greeting.take_replies(bytes).map_err(|_| Failure::Replica)?;
         while at < bytes.len() && !link.greeting.is_pending() {
             let Some(len) = link.scanner.find(&bytes[at..]).map_err(|_| Failure::Replica)? else {
@@ -255,6 +276,30 @@ impl Readers {
             }
         }
         Ok(at)
+    }
+
+    /// Without a tunnel, the connection continues as an ordinary one.
+    #[cold]
+    fn on_tunnel_answer(
+        &mut self,
+        client: ConnId,
+        name: Token,
+        bytes: &[u8],
+        now: Instant,
+        out: &mut Out,
+    ) -> Result<usize, Failure> {
+        let link = self.by_client.get_mut(&client).and_then(|reader| reader.link.as_mut());
+        let link = link.ok_or(Failure::None)?;
+        let Some(len) = link.scanner.find(bytes).map_err(|_| Failure::Replica)? else {
+            return Ok(0);
+        };
+        let is_accepted = bytes[..len] == *TUNNEL_ACCEPTED;
+        link.path = self.tunnel.on_answer(name, is_accepted, now);
+        if let Some(conn) = link.conn.filter(|_| is_accepted) {
+            out.act(Action::StartTunnel { conn, name });
+        }
+        link.flush(out);
+        Ok(len)
     }
 
     /// The replica has closed the client's connection.
@@ -280,6 +325,7 @@ impl Readers {
         }
         let Some(link) = reader.link.take() else { return VecDeque::new() };
         self.attempts.remove(&link.attempt.token());
+        self.tunnel.leave(link.path, failure == Failure::Replica);
         if let Some(conn) = link.conn {
             self.clients.remove(&conn);
             out.close(conn);
@@ -313,7 +359,7 @@ impl Readers {
 
 impl Link {
     fn flush(&mut self, out: &mut Out) {
-        if let Some(conn) = self.conn {
+        if let Some(conn) = self.conn.filter(|_| !matches!(self.path, Path::OpensTunnel(_))) {
             out.queue(conn, &self.unsent);
             self.unsent.clear();
         }

@@ -29,6 +29,9 @@ use wire::resumable::Notice;
 pub(crate) const SMALL_REPLY: usize = 1 << 10;
 /// A connection that has lasted this long has ended an interruption.
 const STABLE: Span = Span::secs(1);
+/// Fewer bytes of replies are not acknowledged yet. A notice costs the primary almost as much as a
+/// small request, and keeps it from prefetching that request's key.
+const MIN_ACKNOWLEDGED_LEN: usize = 128;
 
 /// The bytes that result from one input.
 #[derive(Default)]
@@ -283,7 +286,9 @@ impl Resumption {
             log.remote.set_logs_reads(has_small_replies, to_server);
             return Admission::Wait;
         } else if kind != Kind::Read || log.remote.logs_reads() {
-            log.acknowledge(state.answered(), to_server);
+            if log.unacknowledged_len >= MIN_ACKNOWLEDGED_LEN {
+                log.acknowledge(state.answered(), to_server);
+            }
             log.remote.set_logs_reads(log.remote.logs_reads() && has_small_replies, to_server);
         }
         Admission::Send

@@ -729,8 +729,10 @@ fn a_subscriber_continues_at_its_position_and_its_write_follows_its_confirmation
     assert_eq!(bench.pass_on(NEXT_SERVER, CLIENT, frames), "missed");
     bench.pass_on(CLIENT, NEXT_SERVER, INCR);
     bench.pass_on(NEXT_SERVER, CLIENT, ":2\r\n");
+    assert_eq!(bench.pass_on(CLIENT, NEXT_SERVER, INCR), INCR, "a short reply needs no notice");
+    bench.pass_on(NEXT_SERVER, CLIENT, &format!("+{}\r\n", "x".repeat(128)));
     // The server has counted the proxy's SUBSCRIBE.
-    assert_eq!(bench.pass_on(CLIENT, NEXT_SERVER, INCR), encode("holdfast:notice 2; INCR k"));
+    assert_eq!(bench.pass_on(CLIENT, NEXT_SERVER, INCR), encode("holdfast:notice 3; INCR k"));
 }
 
 const OPENER: ConnId = ConnId(10);
@@ -789,6 +791,92 @@ fn a_new_primary_is_asked_for_a_tunnel_once() {
     bench.pass(50);
     assert!(bench.closes(TUNNEL));
     assert_eq!((bench.attempts(), bench.attempt().1), ((3, 0), 2));
+}
+
+#[test]
+fn a_tls_client_gets_its_handshake_although_there_is_no_primary() {
+    let mut bench = Bench::new();
+    let route = ReplicaSetRoute {
+        is_tls_optional: false,
+        read_port: 0,
+        prefers_replica: false,
+        replica: None,
+        tls: RouteTls::Decrypt,
+    };
+    bench.call(Event::Message { from: Address(0), message: Box::new(route) });
+    bench.route(6380, 0);
+    bench.accept(CLIENT);
+    assert!(matches!(bench.actions.last(), Some(Action::StartTls { conn: CLIENT, .. })));
+    bench.pass(10_000);
+    assert_eq!(bench.sent_to(CLIENT), "", "an error in plaintext");
+}
+
+const READERS: [ConnId; 4] = [ConnId(20), ConnId(21), ConnId(22), ConnId(23)];
+const REPLICA: ConnId = ConnId(30);
+
+impl Bench {
+    /// Four clients read from the replica at port 2. The second has asked it for a tunnel.
+    fn opening_replica_tunnel() -> Self {
+        let mut bench = Bench::with_room_for(9);
+        let route = ReplicaSetRoute {
+            is_tls_optional: false,
+            read_port: 0,
+            prefers_replica: true,
+            replica: Some(Target { host: "10.0.0.1".into(), port: 2 }),
+            tls: RouteTls::Off,
+        };
+        bench.call(Event::Message { from: Address(0), message: Box::new(route) });
+        for (index, client) in READERS.into_iter().enumerate() {
+            let primary = ConnId(client.0 + 20);
+            bench.accept(client);
+            if index == 1 {
+                // The primary declines a tunnel, so that each client has one attempt.
+                bench.connect(ConnId(50));
+                bench.pass_on(ConnId(50), client, ":0\r\n");
+            }
+            bench.connect(primary);
+            bench.sent_to(primary);
+            bench.pass_on(primary, client, GREETED);
+        }
+        bench.actions.clear();
+        bench.read(0);
+        bench.read(1);
+        bench.connect(REPLICA);
+        assert_eq!(bench.sent_to(REPLICA), encode("DEPLOYMENT PROXIED TUNNEL"));
+        bench
+    }
+
+    /// A client sends a read. Returns what its primary gets.
+    fn read(&mut self, reader: usize) -> String {
+        self.pass_on(READERS[reader], ConnId(READERS[reader].0 + 20), &encode("GET k"))
+    }
+}
+
+#[test]
+fn the_reads_of_several_clients_share_a_tunnel_to_the_replica() {
+    let mut bench = Bench::opening_replica_tunnel();
+    assert_eq!(bench.read(2), encode("GET k"));
+    let requests = bench.pass_on(REPLICA, REPLICA, ":1\r\n");
+    assert_eq!(requests, encode("DEPLOYMENT PROXIED READONLY; GET k"));
+    assert_eq!(bench.pass_on(REPLICA, READERS[1], "+OK\r\n$1\r\nv\r\n"), "$1\r\nv\r\n");
+    assert_eq!((bench.read(3), bench.attempts()), (String::new(), (2, 1)));
+}
+
+#[test]
+fn a_replica_that_declines_a_tunnel_serves_the_reads_directly() {
+    let mut bench = Bench::opening_replica_tunnel();
+    let requests = bench.pass_on(REPLICA, REPLICA, ":0\r\n");
+    assert_eq!(requests, encode("DEPLOYMENT PROXIED READONLY; GET k"));
+    assert_eq!((bench.read(2), bench.attempts()), (String::new(), (3, 0)));
+}
+
+#[test]
+fn the_primary_answers_if_the_replica_leaves_the_request_for_a_tunnel_unanswered() {
+    let mut bench = Bench::opening_replica_tunnel();
+    bench.pass(1250);
+    assert_eq!(bench.sent_to(ConnId(READERS[1].0 + 20)), encode("GET k"));
+    bench.pass(1000);
+    assert_eq!((bench.read(2), bench.attempts()), (String::new(), (3, 0)));
 }
 
 #[test]
