@@ -57,7 +57,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 /// A series for each topology that has selected rows. The control runs each row once.
 fn plan(options: &Options, lossless: bool, rng: &mut Rng) -> Vec<Series> {
     let mut all = Vec::new();
-    for topology in Topology::ALL {
+    for topology in Topology::WITH_CONTROL {
         let layout = Layout { topology, timing: Timing::Short, lossless, tls: options.tls };
         let row = |fault: Fault| {
             let name = format!("{}: {}", layout.name(), fault.name());

@@ -26,7 +26,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut misses = Vec::new();
     println!("{:<42}  rounds  median   worst  proxy: median   worst  errors  other shard", "fault");
     for lease_ms in [DEFAULT_LEASE_MS, SHORT_LEASE_MS] {
-        for topology in [Topology::Cluster, Topology::Sentinel] {
+        for topology in [Topology::ReplicaSet, Topology::Cluster, Topology::Sentinel] {
             let timing = Timing::Default { lease_ms };
             let layout = Layout { topology, timing, lossless: true, tls: options.tls };
             misses.extend(TestedShard::run(layout, |shard| {

@@ -21,7 +21,7 @@ pub(super) const PASSWORD: &str = "secret";
 pub(super) const HASH_TAG: &str = "{b}";
 /// The lease, `cluster-node-timeout` and `down-after-milliseconds`, for [`Timing::Short`].
 const TIMEOUT_MS: u32 = 1000;
-/// On every Sentinel and cluster node. It is below the ports that are reserved for them.
+/// On every Sentinel, or else every server. It is below the ports that are reserved for them.
 const PROXY_PORT: u16 = 1000;
 /// Longer than any command of the tests takes.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -29,6 +29,8 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
 /// How a shard is deployed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Topology {
+    /// Three servers, each with a proxy port.
+    ReplicaSet,
     /// Two servers, and two more shards on the other two hosts.
     Cluster,
     /// Three servers, and three Sentinels that monitor them.
@@ -38,13 +40,14 @@ pub(super) enum Topology {
 }
 
 impl Topology {
-    pub(super) const ALL: [Self; 3] = [Self::Cluster, Self::Sentinel, Self::SentinelPair];
+    /// Those that also fail over without lossless mode, and so have a control.
+    pub(super) const WITH_CONTROL: [Self; 3] = [Self::Cluster, Self::Sentinel, Self::SentinelPair];
 
     /// The number of servers in the tested shard.
     pub(super) fn copies(self) -> usize {
         match self {
             Self::Cluster | Self::SentinelPair => 2,
-            Self::Sentinel => 3,
+            Self::ReplicaSet | Self::Sentinel => 3,
         }
     }
 
@@ -75,6 +78,7 @@ impl Layout {
     /// The name in tables and in `--only`.
     pub(super) fn name(self) -> String {
         let topology = match self.topology {
+            Topology::ReplicaSet => "replica set",
             Topology::Cluster => "cluster",
             Topology::Sentinel => "sentinel",
             Topology::SentinelPair => "sentinel pair",
@@ -166,6 +170,12 @@ impl TestedShard<'_> {
             self.enable_lossless()?;
             self.set_lease()?;
         }
+        if self.layout.topology == Topology::ReplicaSet {
+            for server in &self.servers {
+                server.query(&format!("CONFIG SET proxy-port {PROXY_PORT}"))?;
+                server.query("CONFIG REWRITE")?;
+            }
+        }
         self.settle().map(drop)
     }
 
@@ -237,12 +247,13 @@ impl TestedShard<'_> {
 
     /// A proxy port that is not on the host of this server.
     pub(super) fn proxy_port(&self, avoided: usize) -> Address {
-        let Address(at) = self.others[(avoided + 1) % self.proxy_count()].address();
+        let proxies = match self.layout.topology {
+            Topology::ReplicaSet => &self.servers[..],
+            Topology::Cluster => &self.others[..2],
+            Topology::Sentinel | Topology::SentinelPair => &self.others[..],
+        };
+        let Address(at) = proxies[(avoided + 1) % proxies.len()].address();
         Address((at.ip(), PROXY_PORT).into())
-    }
-
-    fn proxy_count(&self) -> usize {
-        if self.layout.topology == Topology::Cluster { 2 } else { self.others.len() }
     }
 
     /// The primary of a cluster's last shard.
@@ -262,6 +273,7 @@ impl TestedShard<'_> {
                 lossless::check_complete(&self.servers)?;
             }
             match self.layout.topology {
+                Topology::ReplicaSet => {}
                 Topology::Cluster => self.check_cluster(primary)?,
                 Topology::Sentinel | Topology::SentinelPair => {
                     let replicas = self.servers.len() - 1;
