@@ -177,3 +177,11 @@ fn a_cluster_moves_into_a_replica_set_whose_primary_is_killed_meanwhile() {
         assert!(source.query(index, "CONFIG GET min-replicas-to-write").contains("1000000"));
     }
 }
+
+#[test]
+fn a_target_with_another_password_is_named_with_its_variable() {
+    let source = Server::of(Program::Redis, TestDir::new(), &[]);
+    let migration = Move { source, target: Deployment::start(3, ""), dir: TestDir::new() };
+    let error = migration.run(&[], 1);
+    assert!(error.contains("HOLDFAST_TARGET_AUTH") && !error.contains("REDISCLI_AUTH"), "{error}");
+}

@@ -375,6 +375,9 @@ impl Links {
     }
 }
 
+/// More than the longest error of a Holdfast server, whose advice is at its end.
+const MAX_QUOTED_CHARS: usize = 400;
+
 /// Explains a line that is not a witness's reply.
 fn describe(line: &str) -> String {
     let error = line.strip_prefix('-').unwrap_or_default();
@@ -385,7 +388,7 @@ fn describe(line: &str) -> String {
     } else if error.starts_with("NOAUTH") {
         "authentication failed; set lossless-witness-password".into()
     } else {
-        wire::words::one_line(&error.chars().take(200).collect::<String>()).to_string()
+        wire::words::one_line(&error.chars().take(MAX_QUOTED_CHARS).collect::<String>()).to_string()
     }
 }
 

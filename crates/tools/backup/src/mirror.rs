@@ -109,7 +109,8 @@ impl Sites {
         for (name, value) in [("--user", user), ("--pass", password)] {
             value.map(|bytes| options.set(name, &bytes)).transpose().map_err(Error::refused)?;
         }
-        self.seed(site, options)
+        let hint = "Give the target's password in HOLDFAST_TARGET_AUTH.";
+        Ok(self.seed(site, options)?.with_password_hint(hint))
     }
 
     fn seed(&self, site: &str, mut options: ConnectionOptions) -> Result<Seed> {

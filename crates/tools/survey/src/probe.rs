@@ -124,14 +124,15 @@ impl Probe {
     }
 }
 
+/// What [`explain`] says after an error of authentication.
+pub const PASSWORD_HINT: &str =
+    "Give its password with -a or REDISCLI_AUTH, or for a Sentinel --sentinel-pass.";
+
 /// Why a node cannot be read, without its address.
 pub fn explain(error: &Error) -> String {
     match error {
         Error::Connect(_, cause) | Error::Io(_, cause) => reason(cause),
-        _ if error.is_authentication() => format!(
-            "{} Give its password with -a or REDISCLI_AUTH, or for a Sentinel --sentinel-pass.",
-            error.cause()
-        ),
+        _ if error.is_authentication() => format!("{} {PASSWORD_HINT}", error.cause()),
         _ => error.cause(),
     }
 }

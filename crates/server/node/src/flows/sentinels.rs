@@ -35,7 +35,7 @@ impl Node {
         let error = match self.recovery.group() {
             None => "LOADING this server has not read its group ID yet",
             Some(group) if !group.admits(id) => {
-                "WRONGGROUP This server is in another Sentinel deployment"
+                "WRONGGROUP This server is in another Sentinel setup"
             }
             Some(group) => {
                 // A replica that has not reached its primary yet gets the ID from there.

@@ -107,7 +107,8 @@ pub(super) fn check(
                 return Err(format!(
                     "{name} authenticates as '{user}' {when}, and would be locked out. To \
                      change that user's password, first add the new one with ACL SETUSER, and set \
-                     it as masterauth on every server, in its file too. Keep the permissions"
+                     it as masterauth on every server, in its file too. The user also has to \
+                     keep the permissions that the servers need"
                 ));
             }
         }

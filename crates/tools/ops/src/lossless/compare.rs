@@ -20,8 +20,11 @@ pub(crate) struct ShardResult {
     primary: String,
     /// The in-sync set at the end of the comparison.
     in_sync: Vec<String>,
-    /// `None` if their copies are equal.
+    /// `None` if their copies are equal, or have not been compared.
     difference: Option<DifferenceJson>,
+    /// Why they have not been compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -32,11 +35,19 @@ struct DifferenceJson {
 }
 
 impl ShardResult {
+    fn failed(primary: &Address, error: &Error) -> Self {
+        let (primary, error) = (survey::units::name(primary), Some(error.to_string()));
+        ShardResult { primary, in_sync: Vec::new(), difference: None, error }
+    }
+
     pub(crate) fn is_equal(&self) -> bool {
-        self.difference.is_none()
+        self.difference.is_none() && self.error.is_none()
     }
 
     pub(crate) fn text(&self) -> String {
+        if let Some(error) = &self.error {
+            return format!("The shard of {} was not compared: {error}", self.primary);
+        }
         match &self.difference {
             None => format!("The copies in sync are equal: {}", self.in_sync.join(", ")),
             Some(DifferenceJson { servers, keys, repaired: true }) => format!(
@@ -106,7 +117,7 @@ impl<'a> Running<'a> {
                         DifferenceJson { servers, keys, repaired: is_repaired }
                     });
                 let in_sync = copies.iter().map(survey::units::name).collect();
-                return Ok(ShardResult { primary, in_sync, difference });
+                return Ok(ShardResult { primary, in_sync, difference, error: None });
             }
             if copies.len() < 2 {
                 return Err(Error::Refused(format!(
@@ -153,21 +164,24 @@ fn show_progress(primary: &str, compared: u64, total: u64) {
     }
 }
 
-/// Compares all shards at the same time.
+/// Compares all shards at the same time. One that fails does not stop the others.
 pub(crate) fn compare(
     deployment: &Deployment,
     access: &Access,
     timeout: Duration,
 ) -> Result<Vec<ShardResult>> {
-    let begin =
-        |shard: &survey::Shard| Running::begin(access, &deployment.nodes[shard.primary].address);
-    let running = deployment.serving().map(begin).collect::<Result<Vec<_>>>()?;
+    let primaries = deployment.serving().map(|shard| &deployment.nodes[shard.primary].address);
+    let running = Vec::from_iter(primaries.map(|at| (at, Running::begin(access, at))));
     if running.is_empty() {
         return Err(Error::Refused("No primary was found. Run holdfast doctor.".into()));
     }
-    let results = running.into_iter().map(|shard| shard.wait(timeout)).collect();
+    let mut results = Vec::new();
+    for (primary, shard) in running {
+        let result = shard.and_then(|shard| shard.wait(timeout));
+        results.push(result.unwrap_or_else(|error| ShardResult::failed(primary, &error)));
+    }
     if std::io::stderr().is_terminal() {
         eprint!("\x1b[K");
     }
-    results
+    Ok(results)
 }

@@ -323,10 +323,9 @@ fn plaintext(report: &mut Report<'_>) {
             report.names(&found)
         );
         let remedy = format!(
-            "Follow 'Move a deployment to TLS' in docs/operate/security.md. Or, with the address \
-             of a new deployment in TARGET, start a copy: \
-             holdfast mirror {} \"rediss://${{TARGET:?}}\" \
-             --cacert ca.crt --cert node.crt --key node.key --dir mirror",
+            "Follow 'Move a deployment to TLS' in docs/operate/security.md, which begins with: \
+             holdfast tls optional {} \
+             --tls-cert-file node.crt --tls-key-file node.key --tls-ca-cert-file ca.crt",
             quote(&report.name(first))
         );
         report.add("tls", Severity::Warning, message, &remedy);

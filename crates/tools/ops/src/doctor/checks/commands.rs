@@ -21,7 +21,12 @@ impl<'d> Commands<'d> {
 
     /// Runs a subcommand of `holdfast` with the address of a node.
     pub(super) fn tool(&self, subcommand: &str, node: usize) -> String {
-        format!("holdfast {subcommand}{} {}", self.options, self.address(node))
+        self.tool_at(subcommand, &self.address(node))
+    }
+
+    /// The same with an address that is ready for the shell.
+    pub(super) fn tool_at(&self, subcommand: &str, address: &str) -> String {
+        format!("holdfast {subcommand}{} {address}", self.options)
     }
 
     /// Like [`Self::tool`], for a subcommand that finds the other nodes from any that is running.

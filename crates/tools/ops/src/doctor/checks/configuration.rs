@@ -59,7 +59,7 @@ fn sentinel_differences(report: &mut Report<'_>, shard: &Shard) {
     for name in PER_GROUP {
         let value = |node: usize| nodes[node].reading()?.group(&shard.name)?.text(name);
         let values = shard.sentinels.iter().map(|node| (*node, value(*node)));
-        let Some(found) = Difference::among(report, values, &[]) else { continue };
+        let Some(found) = Difference::among(report, values, |_| false) else { continue };
         let request = format!("SENTINEL SET {} {name} {}", quote(&shard.name), quote(found.value));
         let remedy = found.remedy(&report.commands.send(&found.others, &[&request]));
         let message = format!("{name} of '{}' differs: {}.", shard.name, found.values);
@@ -73,8 +73,12 @@ fn directive_differences<'v>(
     values: impl Iterator<Item = (usize, Option<&'v str>)>,
 ) {
     // A remedy must not make a server less durable.
-    let preferred: &[&str] = if name.starts_with("append") { &["yes", "always"] } else { &[] };
-    let Some(found) = Difference::among(report, values, preferred) else { return };
+    let is_safer = |value: &str| match name {
+        "appendonly" | "appendfsync" => matches!(value, "yes" | "always"),
+        "min-replicas-to-write" | "min-replicas-max-lag" => value != "0",
+        _ => false,
+    };
+    let Some(found) = Difference::among(report, values, is_safer) else { return };
     let remedy = if READ_AT_STARTUP.contains(&name) {
         String::from("Put one value in their configuration files, and restart them.")
     } else {
@@ -96,14 +100,14 @@ struct Difference<'v> {
 }
 
 impl<'v> Difference<'v> {
-    /// Proposes a `preferred` value if a node has one, and else the value of the first node.
+    /// Proposes a preferred value if a node has one, and else the value of the first node.
     fn among(
         report: &Report<'_>,
         values: impl Iterator<Item = (usize, Option<&'v str>)>,
-        preferred: &[&str],
+        is_preferred: impl Fn(&str) -> bool,
     ) -> Option<Self> {
         let known = Vec::from_iter(values.filter_map(|(node, value)| Some((node, value?))));
-        let &(_, value) = known.iter().min_by_key(|(_, value)| !preferred.contains(value))?;
+        let &(_, value) = known.iter().min_by_key(|(_, value)| !is_preferred(value))?;
         let mut nodes: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for &(node, value) in &known {
             nodes.entry(value).or_default().push(node);

@@ -309,8 +309,7 @@ fn unreachable(report: &mut Report<'_>) {
             Kind::Replication => "Restart it, or repair the network.",
         };
         let message = format!("{role} {} cannot be read: {error}", node.name());
-        let command =
-            shard.filter(|_| node.is_down()).map(|shard| outage::remedy(deployment, shard));
+        let command = shard.filter(|_| node.is_down()).map(|shard| outage::remedy(report, shard));
         let remedy = [Some(remedy.into()), command].into_iter().flatten().collect::<Vec<_>>();
         report.add("unreachable", Severity::critical_if(serves), message, &remedy.join(" "));
     }

@@ -130,7 +130,7 @@ fn state(report: &mut Report<'_>, shard: &Shard, status: &Status) {
         primary.is_some_and(|reading| reading.info.field("startup_data") == Some("restored"));
     let recover = |first: &str| {
         outage::replacement(deployment, shard)
-            .unwrap_or_else(|| format!("{first} {}", outage::recover(deployment, shard)))
+            .unwrap_or_else(|| format!("{first} {}", outage::recover(report, shard)))
     };
     let mut failed = status.witnesses.iter().filter(|witness| !witness.is_ok());
     let awaits_disk = failed.any(|witness| has_sick_disk(report, &witness.address));

@@ -1,5 +1,6 @@
 //! The command that ends the outage of a shard, and what it risks.
 
+use super::Report;
 use survey::{Deployment, Kind, Node, Shard};
 
 const ASYNCHRONOUS: &str = "Writes that the replica has not received are lost";
@@ -12,13 +13,12 @@ const REJECTED: &str = "rejects the credentials of these servers, which may have
 const REPLACED: &str = "These servers may have been replaced, and may lack later writes. Start the \
                         present servers, and run doctor with the address of one of them. Only if \
                         all of those are gone for good, see 'Witnesses lost' in the manual.";
-const TRUST: &str =
-    "run holdfast lossless trust HOST:PORT on the host of each running server, and then ";
 
 /// The remedy for a shard whose primary is down, or which has only replicas.
-pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
+pub(super) fn remedy(report: &Report<'_>, shard: &Shard) -> String {
+    let deployment = report.deployment;
     if deployment.lossless(shard).is_some() {
-        return replacement(deployment, shard).unwrap_or_else(|| recover(deployment, shard));
+        return replacement(deployment, shard).unwrap_or_else(|| recover(report, shard));
     }
     let offset =
         |node: &usize| deployment.nodes[*node].reading()?.info.number("master_repl_offset");
@@ -30,7 +30,7 @@ pub(super) fn remedy(deployment: &Deployment, shard: &Shard) -> String {
         reading.is_some_and(|reading| !needs_data || reading.info.databases().next().is_some())
     });
     let Some(replica) = running.max_by_key(offset).map(|node| deployment.nodes[node].name()) else {
-        return without_replica(deployment);
+        return without_replica(report);
     };
     let is_monitored =
         |node: usize| deployment.nodes[node].reading().is_some_and(|reading| reading.has_sentinels);
@@ -74,21 +74,23 @@ pub(super) fn replacement(deployment: &Deployment, shard: &Shard) -> Option<Stri
 }
 
 /// The remedy for a lossless shard that has no serving primary.
-pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
-    let mut nodes =
-        shard.sentinels.iter().copied().chain(shard.servers()).map(|node| &deployment.nodes[node]);
-    let seed = nodes.find(|node| node.reading().is_some());
-    let mut command =
-        format!("holdfast lossless recover {}", seed.map_or_else(String::new, |node| node.name()));
+pub(super) fn recover(report: &Report<'_>, shard: &Shard) -> String {
+    let deployment = report.deployment;
+    let mut nodes = shard.sentinels.iter().copied().chain(shard.servers());
+    let seed = nodes.find(|node| deployment.nodes[*node].reading().is_some());
+    let mut command = report.commands.tool("lossless recover", seed.unwrap_or(shard.primary));
     if deployment.kind == Kind::Sentinel && deployment.shards.len() > 1 {
         command += &format!(" --master {}", shard.name);
     }
     let is_in_sync =
         |node: usize| deployment.nodes[node].lossless().is_some_and(|status| status.is_in_sync);
-    let mut first = "";
+    let mut first = String::new();
     let risk = if deployment.lossless(shard).is_none_or(|status| !status.has_witness_majority()) {
         command += " --witnesses-lost";
-        first = if deployment.is_declared() { TRUST } else { "" };
+        if deployment.is_declared() {
+            let trust = report.commands.tool_at("lossless trust", "HOST:PORT");
+            first = format!("run {trust} on the host of each running server, and then ");
+        }
         "Acknowledged writes that only the unreachable servers have are lost"
     } else if shard.servers().any(is_in_sync) {
         "A copy is in sync, so no write is lost"
@@ -98,8 +100,9 @@ pub(super) fn recover(deployment: &Deployment, shard: &Shard) -> String {
     format!("To end the outage now, {first}run {command}, which shows its plan first. {risk}.")
 }
 
-fn without_replica(deployment: &Deployment) -> String {
-    let running = deployment.nodes.iter().find(|node| node.reading().is_some());
+fn without_replica(report: &Report<'_>) -> String {
+    let deployment = report.deployment;
+    let running = deployment.nodes.iter().position(|node| node.reading().is_some());
     let lacks_witnesses = deployment.serving().any(|shard| {
         deployment.lossless(shard).is_some_and(|status| !status.has_witness_majority())
     });
@@ -107,9 +110,9 @@ fn without_replica(deployment: &Deployment) -> String {
     match running.filter(|_| deployment.kind == Kind::Cluster) {
         Some(node) => format!(
             "The cluster knows no running replica with its data. If it has forgotten one, add that \
-             with CLUSTER MEET. Otherwise, to end the outage now, {first}run holdfast cluster fix \
-             {} --fix-with-unreachable-masters. All keys of the shard are lost.",
-            node.name()
+             with CLUSTER MEET. Otherwise, to end the outage now, {first}run {} \
+             --fix-with-unreachable-masters. All keys of the shard are lost.",
+            report.commands.tool("cluster fix", node)
         ),
         None => "No replica is running that could replace it.".into(),
     }

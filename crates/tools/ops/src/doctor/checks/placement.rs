@@ -63,7 +63,7 @@ fn replicas(report: &mut Report<'_>, shard: &Shard, is_one_host: bool) {
     if primary.role == Role::Replica {
         let message =
             format!("Shard {} has no primary: {} is a replica too.", shard.name, primary.name());
-        let remedy = super::outage::remedy(report.deployment, shard);
+        let remedy = super::outage::remedy(report, shard);
         let remedy = format!("Wait if a failover is in progress. {remedy}");
         return report.add("no-primary", Severity::Critical, message, &remedy);
     }

@@ -344,6 +344,27 @@ fn a_shard_is_unguarded_only_while_its_foreign_replica_may_be_promoted() {
 }
 
 #[test]
+fn the_remedy_for_an_outage_has_the_options_of_doctor() {
+    let lost = lossless(group(&[], 0), "lost", "b:1", ["a:1", "b:1", "c:1"]).down("a:1");
+    let risks = super::risks_with_options(&lost.assemble("b:1"), &["--tls".into()]);
+    let mut remedies = risks.iter().filter(|risk| risk.remedy.contains("lossless recover"));
+    assert!(remedies.clone().count() > 0, "{risks:#?}");
+    assert!(remedies.all(|risk| risk.remedy.contains("lossless recover --tls b:1")), "{risks:#?}");
+}
+
+#[test]
+fn no_remedy_spreads_the_setting_that_accepts_writes_with_one_copy() {
+    let cluster = good_cluster()
+        .config("a:1", "min-replicas-to-write=0")
+        .config("b:2", "min-replicas-to-write=1");
+    let risks = risks(&cluster.assemble("a:1"));
+    assert!(
+        risks.iter().any(|risk| risk.remedy.starts_with("To use '1' everywhere")),
+        "{risks:#?}"
+    );
+}
+
+#[test]
 fn the_remedy_for_a_lossless_shard_depends_on_what_is_running() {
     let with = |state| lossless(group(&[], 0), state, "b:1", ["a:1", "b:1", "c:1"]);
     let has_remedy = |fixture: Fixture, start: &str| {
