@@ -64,6 +64,8 @@ pub(crate) struct LosslessMode {
     keeper: KeeperLink,
     /// [`Config::takeover_priority`].
     priority: u32,
+    /// Tells this server from a clone, which has the same copy ID.
+    process: lossless::ProcessId,
     /// This replica replaces its primary when the lease lapses.
     watches_lease: bool,
     /// No shard is founded before this time.
@@ -143,7 +145,7 @@ fn submit(op: FileOp, out: &mut Out) -> Ticket {
 
 /// Startup.
 impl LosslessMode {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64, process: lossless::ProcessId) -> Self {
         let mut rng = Rng::new(seed);
         LosslessMode {
             mode: Mode::default(),
@@ -161,6 +163,7 @@ impl LosslessMode {
             lease: Lease::default(),
             keeper: KeeperLink::default(),
             priority: 0,
+            process,
             watches_lease: false,
             founding_barred_until: Instant(0),
             acknowledged: None,
@@ -465,6 +468,7 @@ impl LosslessMode {
             offset: self.acknowledged.filter(|_| self.protocol.may_acknowledge()),
             node_id: node_id.and_then(|id| id.as_bytes().try_into().ok()),
             priority: if is_sick { u32::MAX } else { self.priority },
+            process: Some(self.process.0),
         }
     }
 

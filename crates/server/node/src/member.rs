@@ -147,17 +147,18 @@ impl OptionalMember {
 impl Member {
     fn new(setup: &MemberSetup, config: &Config, file_ids: &mut FileIds) -> Box<Self> {
         let seed = setup.seed;
+        let process = lossless::ProcessId(seed);
         let path = config.pinned_path(&WitnessService::file_name(config.main_port()));
         let submit = |op, out: &mut Out| FileOwner::Witness.submit(op, out);
         Box::new(Member {
             profile: MemberProfile::new(seed.rotate_left(29)),
             manager: Manager::new(Rng::new(seed.rotate_left(41)).next_u64()),
             reliance: None,
-            lossless: LosslessMode::new(seed.rotate_left(17)),
+            lossless: LosslessMode::new(seed.rotate_left(17), process),
             other_lease_seen: None,
             held: HeldReplies::default(),
             witness: WitnessService::new(path, file_ids.next(), submit, Rng::new(!seed).next_u64()),
-            replica_reads: ReplicaReads::new(lossless::ProcessId(seed)),
+            replica_reads: ReplicaReads::new(process),
             comparison: Comparison::new(Rng::new(seed.rotate_left(53)).next_u64()),
             proxy_route: ProxyRoute::new(setup.forwarder),
             reply_table: ReplyTable::default(),

@@ -167,7 +167,7 @@ pub struct Node {
 pub(crate) const EXPIRE_UNITS: u32 = 16;
 
 /// A seed from the run id, which is random.
-pub(crate) fn seed(run_id: &str) -> u64 {
+fn seed(run_id: &str) -> u64 {
     run_id.bytes().fold(0, |seed: u64, byte| seed.rotate_left(5) ^ u64::from(byte))
 }
 

@@ -475,7 +475,6 @@ pub(crate) fn link_options(
         recovering: returned,
         claim,
         copy,
-        process: 0,
         primary_id: None,
         group: None,
     }

@@ -116,7 +116,8 @@ mod tests {
     #[test]
     fn only_a_copy_that_acknowledges_its_fsynced_offset_waits_for_the_fsync() {
         let awaits_fsync = |offset, fsynced| {
-            let copy = Some(CopyReport { id: 1, offset, node_id: None, priority: 100 });
+            let copy =
+                Some(CopyReport { id: 1, offset, node_id: None, priority: 100, process: None });
             AckOffsets { copy, ..at(20, fsynced) }.awaits_fsync()
         };
         assert!(awaits_fsync(Some(10), 10));

@@ -1,6 +1,7 @@
-//! What a replica tells its primary in lossless mode: `ID:OFFSET[:NODE-ID[:PRIORITY]]`.
+//! What a replica tells its primary in lossless mode: `ID:OFFSET:[NODE-ID]:PRIORITY:PROCESS`.
 //!
 //! It follows `REPLCONF COPY` in the handshake, and `COPY` at the end of each `REPLCONF ACK`.
+//! Each report stands alone, because a link can be older than the deployment.
 
 use core::fmt;
 
@@ -13,8 +14,10 @@ pub struct CopyReport {
     pub offset: Option<u64>,
     /// The cluster node ID. It is left out once the primary has it in its record.
     pub node_id: Option<[u8; 40]>,
-    /// `replica-priority`, or 0 if the replica must not take over. The default is left out.
+    /// `replica-priority`, or 0 if the replica must not take over.
     pub priority: u32,
+    /// The random number of its process. A replica of release 0.4.0 reports none.
+    pub process: Option<u64>,
 }
 
 const DEFAULT_PRIORITY: u32 = 100;
@@ -27,6 +30,7 @@ impl CopyReport {
             offset: parts.next()?.parse().ok(),
             node_id: parts.next().and_then(|id| id.as_bytes().try_into().ok()),
             priority: parts.next().and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_PRIORITY),
+            process: parts.next().and_then(|text| u64::from_str_radix(text, 16).ok()),
         })
     }
 }
@@ -38,10 +42,8 @@ impl fmt::Display for CopyReport {
             None => write!(f, "{:x}:-", self.id)?,
         }
         let node_id = self.node_id.as_ref().and_then(|id| core::str::from_utf8(id).ok());
-        match self.priority {
-            DEFAULT_PRIORITY => node_id.into_iter().try_for_each(|id| write!(f, ":{id}")),
-            priority => write!(f, ":{}:{priority}", node_id.unwrap_or_default()),
-        }
+        write!(f, ":{}:{}", node_id.unwrap_or_default(), self.priority)?;
+        self.process.map_or(Ok(()), |process| write!(f, ":{process:x}"))
     }
 }
 

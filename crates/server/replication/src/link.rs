@@ -12,7 +12,7 @@
 
 mod handshake;
 
-pub(crate) use handshake::{parse_offset_capa, parse_process_capa};
+pub(crate) use handshake::parse_offset_capa;
 
 use crate::ack::{AckOffsets, PendingFack};
 use crate::copy_report::{COPY_LOST, CopyReport, NO_PRIMARY_LINK};
@@ -53,8 +53,6 @@ pub struct LinkOptions {
     pub claim: Option<Claim>,
     /// Its copy, if it is in lossless mode or configured for it.
     pub copy: Option<CopyReport>,
-    /// The random number of this process, which is sent together with `copy`.
-    pub process: u64,
     /// In a cluster, the node ID that the peer must have.
     pub primary_id: Option<String>,
     /// The argument of `REPLCONF group`: the group ID that the primary must have, or `-` for any.

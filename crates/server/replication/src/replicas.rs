@@ -95,8 +95,6 @@ pub struct Handshake {
     pub claim: Option<Claim>,
     /// Its copy, in lossless mode. Each acknowledgement updates this.
     pub copy: Option<CopyReport>,
-    /// The random number of its process, in lossless mode.
-    pub process: Option<u64>,
 }
 
 impl Handshake {
@@ -230,8 +228,6 @@ impl Replicas {
                     let resume_from = crate::link::parse_offset_capa(word);
                     replica.handshake.data_offset = resume_from.or(replica.handshake.data_offset);
                     replica.handshake.claim = Claim::parse(word).or(replica.handshake.claim);
-                    let process = crate::link::parse_process_capa(word);
-                    replica.handshake.process = process.or(replica.handshake.process);
                 }
             },
             b"rdb-only" => match number::parse_i64(value).ok_or(NUMBER)? {

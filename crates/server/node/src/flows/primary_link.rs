@@ -1,6 +1,6 @@
 //! A replica's link to its primary: handles input and applies the replication stream.
 
-use crate::node::{Node, seed};
+use crate::node::Node;
 use crate::replica::{CommandEnd, CommandSink, link_options};
 use authority::restart::{Relation, ReplicaData};
 use machine::{CloseReason, Level, Now, Out};
@@ -28,8 +28,7 @@ impl Node {
         let own = self.is_member().then(|| self.identity()).flatten();
         let announce_ip =
             own.map(|identity| identity.address.host().into()).or(options.announce_ip);
-        let (process, group) = (seed(&self.run_id), self.expected_group());
-        LinkOptions { announce_ip, process, group, primary_id, ..options }
+        LinkOptions { announce_ip, group: self.expected_group(), primary_id, ..options }
     }
 
     /// What this replica reports about its data in a handshake.

@@ -82,7 +82,7 @@ impl LosslessMode {
                 let is_small = report.priority != 0 && memory.is_too_much_for(replica.max_memory);
                 progress.push(ReplicaProgress {
                     copy,
-                    process: replica.handshake.process.map(ProcessId),
+                    process: report.process.map(ProcessId),
                     identity,
                     acknowledged: report.offset,
                     needs_snapshot,

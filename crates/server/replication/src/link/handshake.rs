@@ -19,14 +19,6 @@ pub(crate) fn parse_offset_capa(word: &[u8]) -> Option<(ReplicationId, u64)> {
     Some((ReplicationId::parse(id)?, position))
 }
 
-/// Prefix of the capability that reports [`LinkOptions::process`].
-const PROCESS_CAPA_PREFIX: &str = "process:";
-
-/// Parses that capability.
-pub(crate) fn parse_process_capa(word: &[u8]) -> Option<u64> {
-    wire::number::parse_u64(word.strip_prefix(PROCESS_CAPA_PREFIX.as_bytes())?)
-}
-
 /// Sends AUTH and REPLCONF. Returns the replies to expect.
 pub(super) fn send_handshake(
     conn: ConnId,
@@ -61,8 +53,7 @@ pub(super) fn send_handshake(
         awaited.push(PendingReply::Replconf);
     }
     if let Some(copy) = options.copy {
-        let process = format!("{PROCESS_CAPA_PREFIX}{}", options.process);
-        encode(&["REPLCONF", "copy", &copy.to_string(), "capa", &process], &mut request);
+        encode(&["REPLCONF", "copy", &copy.to_string()], &mut request);
         awaited.push(PendingReply::Copy);
     }
     // Servers ignore capabilities that they do not know.

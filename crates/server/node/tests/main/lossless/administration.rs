@@ -5,7 +5,7 @@ use crate::deployment::{Deployment, ip, with_replica};
 use machine::Span;
 
 /// Sends the first three servers the directives of a deployment.
-fn declare(d: &mut Deployment) {
+pub(super) fn declare(d: &mut Deployment) {
     let peers = [0, 1, 2].map(|server| format!("{}:6379", ip(server))).join("\t");
     for server in 0..3 {
         let command = format!("CONFIG SET deployment-name shop deployment-peers {peers}");

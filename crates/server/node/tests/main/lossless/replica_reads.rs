@@ -1,7 +1,10 @@
 //! A replica answers as its primary would, or not at all.
 
-use super::{WITNESSES, assert_error, cut, replies, send, shard, volatile, with_two_replicas};
-use crate::deployment::{Deployment, line};
+use super::administration::declare;
+use super::{
+    WITNESSES, assert_error, assert_serves, cut, replies, send, shard, volatile, with_two_replicas,
+};
+use crate::deployment::{Deployment, line, with_replica};
 use machine::Span;
 
 const NOT_IN_SYNC: &str = "MASTERDOWN This replica is not in sync with its primary";
@@ -164,13 +167,30 @@ fn needed_offset(d: &mut Deployment, process: &str) -> u64 {
     reply.split(' ').nth(1).and_then(|offset| offset.parse().ok()).expect(&reply)
 }
 
+fn replica_process(d: &mut Deployment) -> u64 {
+    d.info(1, "run_id").bytes().fold(0, |seed, byte| seed.rotate_left(5) ^ u64::from(byte))
+}
+
+#[test]
+fn a_replica_whose_link_is_older_than_the_deployment_is_credited_with_its_acknowledgements() {
+    let mut d = Deployment::loaded(1, 3, with_replica);
+    d.wait(1, "master_link_status", "up");
+    declare(&mut d);
+    d.wait(1, "lossless_in_sync", "1");
+    assert_serves(&mut d, 0, "SET old 1", "OK");
+    let before = d.count(0, "master_repl_offset");
+    assert_eq!(d.ask(0, "INCR old"), ":2");
+    let process = replica_process(&mut d);
+    assert!(needed_offset(&mut d, &format!("{process:x}")) < before);
+    assert_eq!(d.count(0, "sync_partial_ok"), 0, "the link has been replaced");
+}
+
 #[test]
 fn a_clone_is_not_credited_with_the_acknowledgements_of_its_original() {
     let mut d = shard(volatile);
     let before = d.count(0, "master_repl_offset");
     assert_eq!(d.ask(0, "INCR old"), ":2");
-    let original =
-        d.info(1, "run_id").bytes().fold(0u64, |seed, byte| seed.rotate_left(5) ^ u64::from(byte));
+    let original = replica_process(&mut d);
     assert!(needed_offset(&mut d, &format!("{original:x}")) < before);
     assert!(needed_offset(&mut d, &format!("{:x}", !original)) > before);
 }
