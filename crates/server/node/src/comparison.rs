@@ -6,16 +6,16 @@ mod messages;
 mod round;
 
 pub(crate) use messages::{
-    Difference, Note, REPORT_OPTION, RangeRequest, encode_report, parse_report,
+    Difference, Note, REPORT_OPTION, RangeReport, RangeRequest, encode_report, parse_report,
 };
-pub(crate) use round::Step;
+pub(crate) use round::{Shard, Step};
 
-use lossless::{CopyId, Member};
+use lossless::CopyId;
 use machine::{AnyMessage, Instant, Job, Now, Out, Span, Ticket};
 use replication::ReplicationId;
 use round::Round;
 use std::fmt::Display;
-use store::comparison::{CapturedRange, RangeDigest};
+use store::comparison::CapturedRange;
 
 /// The time that the other outvoted copies need to leave the in-sync set.
 const FIRST_HANDOVER: Span = Span::secs(1);
@@ -23,25 +23,17 @@ const FIRST_HANDOVER: Span = Span::secs(1);
 const HANDOVER_RETRY: Span = Span::secs(10);
 
 /// The digest that is being computed.
-#[derive(Clone, Copy)]
-pub(crate) struct DigestJob {
+struct DigestJob {
     ticket: Ticket,
-    pub(crate) number: u64,
+    number: u64,
+    seed: u64,
     /// The replication ID of the primary that has asked for it.
-    pub(crate) replication_id: ReplicationId,
+    replication_id: ReplicationId,
 }
 
-/// Why this server's copy has to be replaced by a full resync.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Flaw {
-    Outvoted,
-    /// It lacks the deployment's hash seed, so no comparison would end.
-    OwnHashSeed,
-}
-
-struct Replacement {
+/// This server's copy, after a majority has outvoted it.
+struct Outvoted {
     copy: CopyId,
-    flaw: Flaw,
     /// When a primary next asks to be replaced.
     handover: Instant,
 }
@@ -61,8 +53,7 @@ pub(crate) struct Comparison {
     is_unresolved: bool,
     differences: u64,
     last_difference: Option<(Difference, Instant)>,
-    replacement: Option<Replacement>,
-    has_replaced_for_seed: bool,
+    outvoted: Option<Outvoted>,
 }
 
 /// The primary.
@@ -79,8 +70,7 @@ impl Comparison {
             is_unresolved: false,
             differences: 0,
             last_difference: None,
-            replacement: None,
-            has_replaced_for_seed: false,
+            outvoted: None,
         }
     }
 
@@ -99,10 +89,10 @@ impl Comparison {
         }
     }
 
-    /// The next step, given the in-sync set.
-    pub(crate) fn advance(&mut self, members: &[Member], now: Instant) -> Step {
+    /// The next step.
+    pub(crate) fn advance(&mut self, shard: &Shard<'_>, now: Instant) -> Step {
         let round = self.round.as_mut().filter(|_| self.job.is_none());
-        round.map_or(Step::Wait, |round| round.advance(members, now))
+        round.map_or(Step::Wait, |round| round.advance(shard, now))
     }
 
     pub(crate) fn completed(&self) -> u64 {
@@ -114,9 +104,9 @@ impl Comparison {
         self.number
     }
 
-    pub(crate) fn on_report(&mut self, number: u64, copy: CopyId, digest: RangeDigest) {
+    pub(crate) fn on_report(&mut self, copy: CopyId, report: RangeReport) {
         if let Some(round) = &mut self.round {
-            round.on_report(number, copy, digest);
+            round.on_report(copy, report);
         }
     }
 }
@@ -136,27 +126,29 @@ impl Comparison {
         out: &mut Out,
     ) {
         let RangeRequest { number, cutoff, lists_keys, .. } = *request;
+        let seed = captured.seed();
         let job = Job::new(move |pause| Box::new(captured.digest(cutoff, lists_keys, pause)));
-        self.job = Some(DigestJob { ticket: out.offload_job(job), number, replication_id });
+        self.job = Some(DigestJob { ticket: out.offload_job(job), number, seed, replication_id });
         if let Some(round) = &mut self.round {
             round.on_request(request, now);
         }
     }
 
     pub(crate) fn awaits(&self, ticket: Ticket) -> bool {
-        self.job.is_some_and(|job| job.ticket == ticket)
+        self.job.as_ref().is_some_and(|job| job.ticket == ticket)
     }
 
-    /// Takes the result of that job.
+    /// Takes the result of that job. Also returns the replication ID for which it was computed.
     pub(crate) fn finish_digest(
         &mut self,
         result: AnyMessage,
         now: Instant,
-    ) -> Option<(DigestJob, RangeDigest)> {
+    ) -> Option<(RangeReport, ReplicationId)> {
         if let Some(round) = &mut self.round {
             round.on_own_digest(now);
         }
-        Some((self.job.take()?, *result.downcast().ok()?))
+        let DigestJob { number, seed, replication_id, .. } = self.job.take()?;
+        Some((RangeReport { number, seed, digest: *result.downcast().ok()? }, replication_id))
     }
 
     /// Records the result of a comparison on the server that has the copy `own`.
@@ -169,31 +161,20 @@ impl Comparison {
         let Some(difference) = difference else { return };
         if difference.outvoted.contains(&own) {
             let delay = if difference.outvoted.len() > 1 { FIRST_HANDOVER } else { Span(0) };
-            let handover = now.mono + delay;
-            self.replacement = Some(Replacement { copy: own, flaw: Flaw::Outvoted, handover });
+            self.outvoted = Some(Outvoted { copy: own, handover: now.mono + delay });
         }
         self.differences += 1;
         self.last_difference = Some((difference, now.mono));
     }
 
-    /// This copy lacks the deployment's hash seed. Returns whether it is replaced for that, which
-    /// happens only once, because a resync may not change the seed either.
-    pub(crate) fn on_own_hash_seed(&mut self, own: CopyId, now: Instant) -> bool {
-        if self.flaw(own).is_some() || std::mem::replace(&mut self.has_replaced_for_seed, true) {
-            return false;
-        }
-        self.replacement = Some(Replacement { copy: own, flaw: Flaw::OwnHashSeed, handover: now });
-        true
-    }
-
-    /// Why this copy has to be replaced, if it has to. Any resync changes the copy ID.
-    pub(crate) fn flaw(&self, own: CopyId) -> Option<Flaw> {
-        self.replacement.as_ref().filter(|due| due.copy == own).map(|due| due.flaw)
+    /// Whether this copy has to be replaced. Any resync changes the copy ID.
+    pub(crate) fn is_outvoted(&self, own: CopyId) -> bool {
+        self.outvoted.as_ref().is_some_and(|outvoted| outvoted.copy == own)
     }
 
     /// Whether a primary with such a copy should ask for a failover now.
     pub(crate) fn take_due_handover(&mut self, now: Instant) -> bool {
-        let due = self.replacement.as_mut().filter(|due| due.handover <= now);
+        let due = self.outvoted.as_mut().filter(|due| due.handover <= now);
         due.map(|due| due.handover = now + HANDOVER_RETRY).is_some()
     }
 
@@ -202,8 +183,8 @@ impl Comparison {
         line("lossless_compare_in_progress", &u8::from(self.round.is_some()));
         if let Some(round) = &self.round {
             line("lossless_compare_keys", &round.keys());
-            if !round.silent().is_empty() {
-                line("lossless_compare_waits_for", &round.silent().join(","));
+            if !round.awaited().is_empty() {
+                line("lossless_compare_waits_for", &round.awaited().join(","));
             }
         }
         line("lossless_comparisons", &self.completed);

@@ -12,6 +12,7 @@ mod replicas;
 mod requests;
 mod upstream;
 
+pub(crate) use copy::Taint;
 pub(crate) use generation::{GenerationOrder, GenerationStep};
 pub(crate) use held_replies::HeldReplies;
 pub(crate) use info::{InfoContext, supersession_reason};

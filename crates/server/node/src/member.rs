@@ -43,7 +43,7 @@ mod witness_links;
 use crate::comparison::Comparison;
 use crate::file_owner::{FileIds, FileOwner};
 use crate::index_digest::IndexDigest;
-use crate::lossless_mode::{HeldReplies, LosslessMode};
+use crate::lossless_mode::{HeldReplies, LosslessMode, Taint};
 use crate::member_profile::MemberProfile;
 use crate::node::Node;
 use crate::proxy_route::ProxyRoute;
@@ -73,8 +73,8 @@ struct MemberSetup {
     keeper: Option<Address>,
     /// The proxy of a replica set's `proxy-port`.
     forwarder: Option<Address>,
-    /// This replica's data has changed other than by replication.
-    is_tainted: bool,
+    /// How this replica's data has changed other than by replication.
+    taint: Option<Taint>,
 }
 
 /// The components of a member.
@@ -195,8 +195,8 @@ impl Node {
         }
         let mut member = Member::new(&self.member.setup, &self.config, &mut self.file_ids);
         member.lossless.begin_without_file(&self.config, self.recovery.is_loading());
-        if std::mem::take(&mut self.member.setup.is_tainted) {
-            member.lossless.taint();
+        if let Some(cause) = self.member.setup.taint.take() {
+            member.lossless.taint(cause);
         }
         if let Some(target) = self.primary_link.target().filter(|_| self.role.is_replica()) {
             let node_id = self.primary_link.expected_id().map(|id| id.to_string());

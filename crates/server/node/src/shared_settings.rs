@@ -219,11 +219,6 @@ impl SharedSettings {
         self.settings.has_users() || self.has_lost_file && self.settings.hash_seed().is_none()
     }
 
-    /// Whether the file was damaged, and the settings have been fetched from another server since.
-    pub(crate) fn has_replaced_lost_file(&self) -> bool {
-        self.has_lost_file && self.settings.hash_seed().is_some()
-    }
-
     /// Changes the settings. They are then due to be applied and saved.
     pub(crate) fn change<T>(&mut self, change: impl FnOnce(&mut Settings) -> T) -> T {
         let before = self.settings.stamp();

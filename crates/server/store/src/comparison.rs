@@ -36,6 +36,7 @@ pub struct CapturedRange {
     records: Records,
     libraries: Functions,
     indexes: Definitions,
+    seed: u64,
 }
 
 /// What a copy has in a range.
@@ -80,7 +81,8 @@ impl CapturedRange {
     ) -> (Self, Position) {
         let keyless = || (keyspace.functions.clone(), keyspace.index_definitions.clone());
         let (libraries, indexes) = if range.start == 0 { keyless() } else { Default::default() };
-        let mut captured = CapturedRange { records: Records::default(), libraries, indexes };
+        let seed = keyspace.hasher().fingerprint();
+        let mut captured = CapturedRange { records: Records::default(), libraries, indexes, seed };
         let (mut next, mut entries) = (range.start, Vec::new());
         while next < range.end {
             let db = split(next).0.db();
@@ -93,6 +95,11 @@ impl CapturedRange {
             }
         }
         (captured, range.end)
+    }
+
+    /// The fingerprint of the hash seed by which the keys were chosen.
+    pub fn seed(&self) -> u64 {
+        self.seed
     }
 
     /// Computes the digests. Keys and fields that expired before `cutoff` count as missing, because

@@ -17,9 +17,16 @@ pub(crate) struct RangeRequest {
     pub(crate) range: Range<Position>,
     /// The primary's Unix time in milliseconds.
     pub(crate) cutoff: u64,
-    /// Identifies the primary's hash seed.
-    pub(crate) seed: u64,
     pub(crate) lists_keys: bool,
+}
+
+/// A copy's answer to a [`RangeRequest`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct RangeReport {
+    pub(crate) number: u64,
+    /// The fingerprint of the copy's hash seed. With another seed, the range has other keys.
+    pub(crate) seed: u64,
+    pub(crate) digest: RangeDigest,
 }
 
 /// Copies that differ.
@@ -36,6 +43,8 @@ pub(crate) struct Difference {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Note {
     Range(RangeRequest),
+    /// This replica resyncs, to take the deployment's hash seed.
+    Reseed(CopyId),
     /// The comparison has ended, with or without a difference.
     End(Option<Difference>),
 }
@@ -45,8 +54,7 @@ impl Note {
         let (kind, rest) = str::from_utf8(text).ok()?.split_once(' ')?;
         match kind {
             "range" => {
-                let [number, from, to, cutoff, seed, detail] =
-                    rest.split(' ').collect::<Vec<_>>()[..]
+                let [number, from, to, cutoff, detail] = rest.split(' ').collect::<Vec<_>>()[..]
                 else {
                     return None;
                 };
@@ -54,10 +62,10 @@ impl Note {
                     number: number.parse().ok()?,
                     range: from.parse().ok()?..to.parse().ok()?,
                     cutoff: cutoff.parse().ok()?,
-                    seed: seed.parse().ok()?,
                     lists_keys: detail == "keys",
                 }))
             }
+            "reseed" => CopyId::parse(rest).map(Note::Reseed),
             "end" => Some(Note::End(None)),
             "different" if !rest.contains(char::is_control) => {
                 let (outvoted, rest) = rest.split_once(' ')?;
@@ -75,10 +83,11 @@ impl Note {
 impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Note::Range(RangeRequest { number, range, cutoff, seed, lists_keys }) => {
+            Note::Range(RangeRequest { number, range, cutoff, lists_keys }) => {
                 let detail = if *lists_keys { "keys" } else { "total" };
-                write!(f, "range {number} {} {} {cutoff} {seed} {detail}", range.start, range.end)
+                write!(f, "range {number} {} {} {cutoff} {detail}", range.start, range.end)
             }
+            Note::Reseed(copy) => write!(f, "reseed {copy}"),
             Note::End(None) => f.write_str("end equal"),
             Note::End(Some(Difference { outvoted, servers, keys })) => {
                 let outvoted = Vec::from_iter(outvoted.iter().map(CopyId::to_string)).join(",");
@@ -88,10 +97,11 @@ impl fmt::Display for Note {
     }
 }
 
-/// `REPLCONF digest number total count [digest name ...]`.
-pub(crate) fn encode_report(number: u64, digest: &RangeDigest) -> Vec<u8> {
+/// `REPLCONF digest number seed total count [digest name ...]`.
+pub(crate) fn encode_report(RangeReport { number, seed, digest }: &RangeReport) -> Vec<u8> {
     let mut words = vec![b"REPLCONF".to_vec(), REPORT_OPTION.to_vec()];
-    words.extend([number, digest.total, digest.count].map(|value| value.to_string().into_bytes()));
+    let integers = [*number, *seed, digest.total, digest.count];
+    words.extend(integers.map(|value| value.to_string().into_bytes()));
     for (digest, name) in &digest.entries {
         words.extend([digest.to_string().into_bytes(), name.clone().into_bytes()]);
     }
@@ -101,18 +111,16 @@ pub(crate) fn encode_report(number: u64, digest: &RangeDigest) -> Vec<u8> {
 }
 
 /// Reads the words after the option.
-pub(crate) fn parse_report(words: &[&[u8]]) -> Option<(u64, RangeDigest)> {
+pub(crate) fn parse_report(words: &[&[u8]]) -> Option<RangeReport> {
     let integer = |word: &[u8]| str::from_utf8(word).ok()?.parse::<u64>().ok();
-    let [number, total, count, entries @ ..] = words else { return None };
+    let [number, seed, total, count, entries @ ..] = words else { return None };
     let entry = |[digest, name]: &[&[u8]; 2]| {
         let name = str::from_utf8(name).ok().filter(|name| !name.contains(char::is_control))?;
         Some((integer(digest)?, String::from(name)))
     };
     let entries = entries.as_chunks().0.iter().map(entry).collect::<Option<_>>()?;
-    Some((
-        integer(number)?,
-        RangeDigest { total: integer(total)?, count: integer(count)?, entries },
-    ))
+    let digest = RangeDigest { total: integer(total)?, count: integer(count)?, entries };
+    Some(RangeReport { number: integer(number)?, seed: integer(seed)?, digest })
 }
 
 #[cfg(test)]
@@ -122,8 +130,7 @@ mod tests {
     #[test]
     fn each_note_is_read_back() {
         let range = 5..store::comparison::END;
-        let request =
-            RangeRequest { number: 7, range, cutoff: 9, seed: u64::MAX, lists_keys: true };
+        let request = RangeRequest { number: 7, range, cutoff: 9, lists_keys: true };
         let difference = |outvoted| Difference {
             outvoted,
             servers: "10.0.0.1:6379,[::1]:6379".into(),
@@ -131,6 +138,7 @@ mod tests {
         };
         for note in [
             Note::Range(request),
+            Note::Reseed(CopyId(3)),
             Note::End(None),
             Note::End(Some(difference(vec![]))),
             Note::End(Some(difference(vec![CopyId(1), CopyId(2)]))),

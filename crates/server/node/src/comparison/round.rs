@@ -1,6 +1,6 @@
 //! The primary's progress through one comparison, and its verdict on each range.
 
-use super::messages::{Difference, RangeRequest};
+use super::messages::{Difference, RangeReport, RangeRequest};
 use lossless::{CopyId, Member};
 use machine::{Instant, Span};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +11,10 @@ const REST_FACTOR: u64 = 60;
 const MAX_REST: Span = Span::secs(60);
 /// How much longer than the primary a replica may take. The range is then asked for again.
 const REPORT_TIMEOUT: Span = Span::secs(10);
+/// The rest after a range for which the copies have had different hash seeds.
+const RESEED_REST: Span = Span::secs(5);
+/// A copy resyncs for its hash seed only in an in-sync set of this size, so that two copies remain.
+const RESEED_COPIES: usize = 3;
 /// A difference names this many keys.
 const NAMED_KEYS: usize = 5;
 
@@ -25,8 +29,11 @@ pub(super) struct Round {
     lists_keys: bool,
     rests_until: Instant,
     open: Option<OpenRange>,
-    /// The servers that have not reported the last range in time.
-    silent: Vec<String>,
+    /// The servers that have not reported the last range in time, or have had a seed of their own.
+    awaited: Vec<String>,
+    /// The replicas that have been told to resync. That happens once, because a resync with
+    /// `repl-diskless-load swapdb` keeps the seed.
+    reseeded: BTreeSet<String>,
 }
 
 /// A range whose digests are being collected.
@@ -36,7 +43,16 @@ struct OpenRange {
     began: Instant,
     /// The time that the primary's own digest has taken.
     own_time: Option<Span>,
-    reports: BTreeMap<CopyId, RangeDigest>,
+    reports: BTreeMap<CopyId, RangeReport>,
+}
+
+/// What the primary knows about its shard.
+pub(crate) struct Shard<'s> {
+    /// The in-sync set.
+    pub(crate) members: &'s [Member],
+    pub(crate) primary: CopyId,
+    /// The fingerprint of the deployment's hash seed.
+    pub(crate) seed: Option<u64>,
 }
 
 /// What the primary does next.
@@ -48,6 +64,8 @@ pub(crate) enum Step {
         from: Position,
         lists_keys: bool,
     },
+    /// That copy, which may be its own, has to be replaced to take the deployment's hash seed.
+    Reseed(CopyId),
     End(Option<Difference>),
 }
 
@@ -56,8 +74,8 @@ impl Round {
         self.keys
     }
 
-    pub(super) fn silent(&self) -> &[String] {
-        &self.silent
+    pub(super) fn awaited(&self) -> &[String] {
+        &self.awaited
     }
 
     pub(super) fn on_request(&mut self, request: &RangeRequest, now: Instant) {
@@ -70,9 +88,9 @@ impl Round {
         });
     }
 
-    pub(super) fn on_report(&mut self, number: u64, copy: CopyId, digest: RangeDigest) {
-        if let Some(open) = self.open.as_mut().filter(|open| open.number == number) {
-            open.reports.insert(copy, digest);
+    pub(super) fn on_report(&mut self, copy: CopyId, report: RangeReport) {
+        if let Some(open) = self.open.as_mut().filter(|open| open.number == report.number) {
+            open.reports.insert(copy, report);
         }
     }
 
@@ -86,24 +104,30 @@ impl Round {
     }
 
     /// Judges the open range once all copies of the in-sync set have reported.
-    pub(super) fn advance(&mut self, members: &[Member], now: Instant) -> Step {
+    pub(super) fn advance(&mut self, shard: &Shard<'_>, now: Instant) -> Step {
+        let members = shard.members;
         if let Some(open) = &self.open {
             let silent = members.iter().filter(|member| !open.reports.contains_key(&member.copy));
-            let silent = Vec::from_iter(silent.map(|member| member.identity.address.to_string()));
+            let silent = Vec::from_iter(silent.map(address));
             let is_late = |own: Span| now > open.began + own + own + REPORT_TIMEOUT;
             if !silent.is_empty() && !open.own_time.is_some_and(is_late) {
                 return Step::Wait;
             }
-            self.silent = silent;
+            self.awaited = silent;
         }
-        if let Some(open) = self.open.take().filter(|_| self.silent.is_empty() && members.len() > 1)
-        {
+        let is_complete = self.awaited.is_empty() && members.len() > 1;
+        if let Some(open) = self.open.take().filter(|_| is_complete) {
+            let seed = |member: &Member| open.reports[&member.copy].seed;
+            if members.iter().any(|member| seed(member) != seed(&members[0])) {
+                let lacking = members.iter().filter(|member| Some(seed(member)) != shard.seed);
+                return self.reseed(&Vec::from_iter(lacking), shard, now);
+            }
             match judge(members, &open.reports) {
                 Some(difference) if self.lists_keys => return Step::End(Some(difference)),
                 Some(_) => self.lists_keys = true,
                 None if open.end == END => return Step::End(None),
                 None => {
-                    self.keys += open.reports[&members[0].copy].count;
+                    self.keys += open.reports[&members[0].copy].digest.count;
                     self.position = open.end;
                     self.lists_keys = false;
                 }
@@ -114,11 +138,30 @@ impl Round {
         }
         Step::Request { from: self.position, lists_keys: self.lists_keys }
     }
+
+    /// Picks one of the copies that lack the deployment's seed, and the primary's last. The next
+    /// pick needs a report of the whole in-sync set again, so no two copies resync at a time.
+    fn reseed(&mut self, lacking: &[&Member], shard: &Shard<'_>, now: Instant) -> Step {
+        self.awaited = lacking.iter().copied().map(address).collect();
+        self.rests_until = now + RESEED_REST;
+        if shard.seed.is_none() || shard.members.len() < RESEED_COPIES {
+            return Step::Wait;
+        }
+        match lacking.iter().find(|member| member.copy != shard.primary) {
+            None => Step::Reseed(shard.primary),
+            Some(replica) if self.reseeded.insert(address(replica)) => Step::Reseed(replica.copy),
+            Some(_) => Step::Wait,
+        }
+    }
+}
+
+fn address(member: &Member) -> String {
+    member.identity.address.to_string()
 }
 
 /// Compares the reports of the in-sync set. Only more than half of that set can outvote a copy.
-fn judge(members: &[Member], reports: &BTreeMap<CopyId, RangeDigest>) -> Option<Difference> {
-    let total = |member: &Member| reports[&member.copy].total;
+fn judge(members: &[Member], reports: &BTreeMap<CopyId, RangeReport>) -> Option<Difference> {
+    let total = |member: &Member| reports[&member.copy].digest.total;
     let votes =
         |member: &Member| members.iter().filter(|other| total(other) == total(member)).count();
     if votes(members.first()?) == members.len() {
@@ -126,11 +169,11 @@ fn judge(members: &[Member], reports: &BTreeMap<CopyId, RangeDigest>) -> Option<
     }
     let has_majority = members.iter().any(|member| 2 * votes(member) > members.len());
     let suspects = members.iter().filter(|member| 2 * votes(member) <= members.len());
-    let servers = suspects.clone().map(|member| member.identity.address.to_string());
+    let servers = suspects.clone().map(address);
     Some(Difference {
         outvoted: suspects.filter(|_| has_majority).map(|member| member.copy).collect(),
         servers: Vec::from_iter(servers).join(","),
-        keys: differing_keys(members.iter().map(|member| &reports[&member.copy])),
+        keys: differing_keys(members.iter().map(|member| &reports[&member.copy].digest)),
     })
 }
 

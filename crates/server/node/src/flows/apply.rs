@@ -1,6 +1,7 @@
 //! Applies a command of the replication stream or of the AOF.
 
 use super::delete_slots::is_flushslot;
+use crate::lossless_mode::Taint;
 use crate::node::Node;
 use crate::replica::{changes_no_keys, translate};
 use crate::stream_note::StreamNote;
@@ -223,7 +224,7 @@ impl Node {
     /// Marks this replica as diverged and logs the command. Later offsets do not count for WAIT.
     fn cannot_apply(&mut self, args: &[&[u8]], out: &mut Out) {
         self.stream.diverge();
-        self.member.taint();
+        self.member.taint(Taint::FailedCommand);
         self.report_failed_command(args, out);
     }
 

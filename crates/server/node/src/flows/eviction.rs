@@ -1,6 +1,7 @@
 //! Enforces `maxmemory` and client buffer limits: evicts keys and clients, or reports OOM.
 
 use crate::clients::LimitContext;
+use crate::lossless_mode::Taint;
 use crate::memory::{Memory, MemoryUsers, QueueEffect, eviction_rule};
 use crate::node::Node;
 use crate::request::RequestContext;
@@ -206,7 +207,7 @@ impl Node {
             self.commit(db, &[], &[]);
         }
         if evicted.keys > 0 && self.role.is_replicating() {
-            self.member.taint();
+            self.member.taint(Taint::LocalChange);
         } else if evicted.keys > 0 {
             self.member.record_change();
         }

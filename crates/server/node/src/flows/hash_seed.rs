@@ -17,11 +17,6 @@ impl Node {
         shared.is_some_and(|seed| self.data.keyspace.hasher() == hash_seed::hasher(seed))
     }
 
-    /// Whether the keys were loaded without the deployment's seed, which a damaged file had.
-    pub(crate) fn has_lost_hash_seed(&self) -> bool {
-        self.shared.has_replaced_lost_file() && !self.has_shared_hash_seed()
-    }
-
     /// Gives the keyspace that seed, if nothing depends on its present one. A server with keys
     /// takes it at its next restart or full sync.
     pub(crate) fn follow_hash_seed(&mut self) {

@@ -4,18 +4,40 @@ use super::LosslessMode;
 use lossless::{CopyId, Identity, Origin, Service};
 use machine::{Instant, Level, Out};
 
+/// Why a replica's dataset has to be replaced by a full resync.
+#[derive(Clone, Copy)]
+pub(crate) enum Taint {
+    /// A client's write, or an eviction.
+    LocalChange,
+    FailedCommand,
+    Outvoted,
+    OwnHashSeed,
+}
+
+impl Taint {
+    /// What follows "this replica" in a sentence.
+    pub(crate) fn description(self) -> &'static str {
+        match self {
+            Taint::LocalChange => "has had local writes or evictions",
+            Taint::FailedCommand => "has failed to apply a command of its primary",
+            Taint::Outvoted => "differs from the majority of the copies",
+            Taint::OwnHashSeed => "has loaded its keys without the deployment's hash seed",
+        }
+    }
+}
+
 /// What is known against the copy ID.
 #[derive(Default)]
 pub(super) struct Provenance {
-    /// The dataset may differ from the primary's, until a full resync.
-    is_tainted: bool,
+    /// Lasts until a full resync.
+    taint: Option<Taint>,
     pub(super) origin: Origin,
 }
 
 impl Provenance {
     /// Whether offsets may be acknowledged under the copy ID.
     pub(super) fn is_valid(&self, is_linked: bool) -> bool {
-        !self.is_tainted && self.origin.is_trusted(is_linked)
+        self.taint.is_none() && self.origin.is_trusted(is_linked)
     }
 }
 
@@ -23,7 +45,7 @@ impl LosslessMode {
     /// The dataset is about to be replaced: it is no longer the copy that a record may list.
     pub(crate) fn renew_copy(&mut self) {
         self.renew_id();
-        self.provenance.is_tainted = false;
+        self.provenance.taint = None;
     }
 
     /// Gives the same dataset a new copy ID.
@@ -33,17 +55,22 @@ impl LosslessMode {
         self.step_down();
     }
 
-    /// A replica's dataset has changed other than by replication.
+    /// Takes a replica out of the in-sync set until its next full resync.
     #[cold]
-    pub(crate) fn taint(&mut self) {
-        if !std::mem::replace(&mut self.provenance.is_tainted, true) {
+    pub(crate) fn taint(&mut self, cause: Taint) {
+        if !self.is_tainted() {
+            self.provenance.taint = Some(cause);
             self.renew_id();
         }
     }
 
     /// Whether only a full resync can bring this replica into the in-sync set.
     pub(crate) fn is_tainted(&self) -> bool {
-        self.provenance.is_tainted
+        self.provenance.taint.is_some()
+    }
+
+    pub(crate) fn taint_cause(&self) -> Option<Taint> {
+        self.provenance.taint
     }
 
     /// Whether the copy ID may be that of another server.

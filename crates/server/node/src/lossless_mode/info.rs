@@ -1,6 +1,6 @@
 //! Reports the state of lossless mode in INFO, in error replies and in the log.
 
-use super::{HeldReplies, LosslessMode};
+use super::{HeldReplies, LosslessMode, Taint};
 use authority::mode::Supersession;
 use cluster::NodeId;
 use lossless::{Address, DataTerm, Member, Record, Sickness, Tenure, WitnessState};
@@ -147,15 +147,18 @@ impl LosslessMode {
     }
 
     /// Why this replica does not join the in-sync set, however well it keeps up.
-    fn exclusion(&self) -> Option<&'static str> {
-        let tainted = "It has local writes or evictions. With replica-read-only yes and \
-                       replica-ignore-maxmemory yes, it resyncs and joins";
+    fn exclusion(&self) -> Option<String> {
+        let tainted = |cause: Taint| {
+            let next = "With replica-read-only yes and replica-ignore-maxmemory yes, it resyncs \
+                        and joins";
+            format!("It {}. {next}", cause.description())
+        };
         let declined = "It is not a member of its primary's deployment. To add it, run holdfast \
                         lossless enable";
         if self.is_enrolled() {
-            self.is_tainted().then_some(tainted)
+            self.taint_cause().map(tainted)
         } else {
-            self.upstream.has_declined().then_some(declined)
+            self.upstream.has_declined().then(|| declined.into())
         }
     }
 

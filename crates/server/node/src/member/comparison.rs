@@ -4,7 +4,9 @@
 
 use super::Member;
 use crate::clustering::takeover_request;
-use crate::comparison::{Difference, Flaw, Note, RangeRequest, Step, encode_report, parse_report};
+use crate::comparison::{Difference, Note, RangeRequest, Shard, Step, encode_report, parse_report};
+use crate::hash_seed;
+use crate::lossless_mode::Taint;
 use crate::node::Node;
 use crate::recovery::Purpose;
 use crate::request::RequestContext;
@@ -18,8 +20,8 @@ use store::comparison::{CapturedRange, Position};
 use wire::reply::Reply;
 
 const NOT_PRIMARY: &str = "ERR Only the primary of a deployment's shard compares its copies";
-const LOST_SEED: &str = "This server has loaded its keys without the deployment's hash seed, \
-    because its settings file was damaged. It resyncs to take that seed";
+const OWN_SEED: &str = "Asking for a failover, because this primary has loaded its keys without \
+    the deployment's hash seed, and so cannot be compared with its replicas";
 const ONE_COPY: &str = "ERR This shard has no in-sync replica to compare with";
 
 /// The primary.
@@ -44,30 +46,31 @@ impl Node {
             return;
         }
         let may_write_note = self.member.is_elected() && self.may(Operation::Expire);
-        // With fewer copies, a resync would leave the shard without a second one.
-        let needs_seed = self.has_lost_hash_seed() && self.member.copy_count() > 2;
         let Member { comparison, lossless, .. } = self.member.get_mut();
-        if needs_seed && comparison.on_own_hash_seed(lossless.copy_id(), now.mono) {
-            out.log(Level::Notice, format_args!("{LOST_SEED}"));
-        }
-        match comparison.flaw(lossless.copy_id()) {
-            Some(flaw) if flaw == Flaw::Outvoted || needs_seed => {
-                return self.replace_copy(flaw, now, out);
-            }
-            _ => {}
+        if comparison.is_outvoted(lossless.copy_id()) {
+            return self.replace_outvoted_copy(now, out);
         }
         let interval = self.config.deployment.compare_interval;
         comparison.follow_schedule(self.role.is_primary(), interval, now.mono);
         let Some(tenure) = lossless.tenure().filter(|_| may_write_note) else { return };
-        match comparison.advance(&tenure.record().members, now.mono) {
+        let primary = lossless.copy_id();
+        let seed = self.shared.get().hash_seed().map(|seed| hash_seed::hasher(seed).fingerprint());
+        let shard = Shard { members: &tenure.record().members, primary, seed };
+        match comparison.advance(&shard, now.mono) {
             Step::Wait => {}
             Step::Request { from, lists_keys } => self.request_range(from, lists_keys, now, out),
+            Step::Reseed(copy) if copy == primary => {
+                if self.request_handover(now, out) {
+                    out.log(Level::Notice, format_args!("{OWN_SEED}"));
+                }
+            }
+            Step::Reseed(copy) => self.append_comparison_note(&Note::Reseed(copy)),
             Step::End(mut difference) => {
                 if let Some(Difference { outvoted, .. }) = &mut difference
                     && self.stream.has_omitted_writes()
                 {
                     // The application would otherwise cause a failover in each comparison.
-                    outvoted.retain(|copy| *copy != lossless.copy_id());
+                    outvoted.retain(|copy| *copy != primary);
                 }
                 self.append_comparison_note(&Note::End(difference.clone()));
                 self.end_comparison(difference, now, out);
@@ -81,7 +84,6 @@ impl Node {
             number: self.member.get_mut().comparison.next_number(),
             range: from..to,
             cutoff: now.wall.millis(),
-            seed: self.data.keyspace.hasher().fingerprint(),
             lists_keys,
         };
         let id = self.stream.identity().id;
@@ -97,10 +99,10 @@ impl Node {
     /// `REPLCONF digest`, which has no reply.
     pub(crate) fn take_digest_report(&mut self, conn: ConnId, words: &[&[u8]]) {
         let copy = self.replica_links.replicas().get(conn).and_then(|link| link.handshake.copy);
-        if let Some((copy, (number, digest))) = copy.zip(parse_report(words))
+        if let Some((copy, report)) = copy.zip(parse_report(words))
             && let Some(member) = &mut self.member.member
         {
-            member.comparison.on_report(number, CopyId(copy.id), digest);
+            member.comparison.on_report(CopyId(copy.id), report);
         }
     }
 }
@@ -110,35 +112,30 @@ impl Node {
     /// Applies a note of the primary.
     pub(crate) fn apply_comparison_note(&mut self, text: &[u8], now: Now, out: &mut Out) {
         match Note::parse(text).filter(|_| self.member.is_enrolled()) {
-            Some(Note::Range(request)) => {
-                let (keyspace, comparison) = (&self.data.keyspace, &self.member.get().comparison);
-                // With another seed, the range has other keys.
-                if !comparison.is_digesting() && request.seed == keyspace.hasher().fingerprint() {
-                    let captured = CapturedRange::of(keyspace, request.range.clone());
-                    let id = self.stream.identity().id;
-                    self.member.get_mut().comparison.digest(
-                        (&request, captured),
-                        id,
-                        now.mono,
-                        out,
-                    );
-                }
+            Some(Note::Range(request)) if !self.member.get().comparison.is_digesting() => {
+                let captured = CapturedRange::of(&self.data.keyspace, request.range.clone());
+                let id = self.stream.identity().id;
+                self.member.get_mut().comparison.digest((&request, captured), id, now.mono, out);
+            }
+            Some(Note::Reseed(copy)) if copy == self.member.get().lossless.copy_id() => {
+                self.member.taint(Taint::OwnHashSeed);
+                self.member.wake_shard();
             }
             Some(Note::End(difference)) => self.end_comparison(difference, now, out),
-            None => {}
+            _ => {}
         }
     }
 
     pub(super) fn on_range_digested(&mut self, result: AnyMessage, now: Now, out: &mut Out) {
         let Member { comparison, lossless, .. } = self.member.get_mut();
-        let Some((job, digest)) = comparison.finish_digest(result, now.mono) else { return };
+        let Some((report, id)) = comparison.finish_digest(result, now.mono) else { return };
         if self.role.is_primary() {
-            comparison.on_report(job.number, lossless.copy_id(), digest);
+            comparison.on_report(lossless.copy_id(), report);
         } else if let Some(conn) = self.primary_link.conn()
             && self.primary_link.is_up()
-            && job.replication_id == self.stream.identity().id
+            && id == self.stream.identity().id
         {
-            out.queue_owned(conn, encode_report(job.number, &digest));
+            out.queue_owned(conn, encode_report(&report));
         }
     }
 
@@ -159,13 +156,11 @@ impl Node {
         comparison.on_end(difference, lossless.copy_id(), now);
     }
 
-    /// A replica resyncs, and saves its data if that differs. A primary first hands its role over.
-    fn replace_copy(&mut self, flaw: Flaw, now: Now, out: &mut Out) {
+    /// A replica saves its data and resyncs. A primary first hands its role over.
+    fn replace_outvoted_copy(&mut self, now: Now, out: &mut Out) {
         if self.role.is_replica() && self.primary_link.is_up() && !self.failover.is_on() {
-            if flaw == Flaw::Outvoted {
-                self.rescue.request(Purpose::Outvoted);
-            }
-            self.member.taint();
+            self.rescue.request(Purpose::Outvoted);
+            self.member.taint(Taint::Outvoted);
             self.member.wake_shard();
         } else if self.may(Operation::Expire)
             && self.member.get_mut().comparison.take_due_handover(now.mono)
@@ -174,16 +169,20 @@ impl Node {
         }
     }
 
-    fn request_handover(&mut self, now: Now, out: &mut Out) {
+    /// Returns whether there is a successor.
+    fn request_handover(&mut self, now: Now, out: &mut Out) -> bool {
         if let Some(clustering) = &self.clustering {
             let record = self.member.record();
             let is_out_of_sync = |id: &str| !record.is_some_and(|record| record.names(id));
             let (links, memory) = (&self.replica_links, self.memory_use());
-            if let Some(id) = clustering.successor(links, &self.sessions, memory, is_out_of_sync) {
-                self.stream.append_raw(&takeover_request(id));
-            }
-        } else if let Some(successor) = self.successor(|_| !self.member.is_handing_over()) {
+            let successor = clustering.successor(links, &self.sessions, memory, is_out_of_sync);
+            let Some(id) = successor else { return false };
+            self.stream.append_raw(&takeover_request(id));
+        } else {
+            let successor = self.successor(|_| !self.member.is_handing_over());
+            let Some(successor) = successor else { return false };
             self.hand_over(successor, now, out);
         }
+        true
     }
 }

@@ -2,7 +2,7 @@
 //! server that replicates asynchronously.
 
 use super::{Member, OptionalMember};
-use crate::lossless_mode::{Goal, HeldReplies, LosslessMode};
+use crate::lossless_mode::{Goal, HeldReplies, LosslessMode, Taint};
 use crate::reply_table::ReplyTable;
 use crate::shared_libraries::SharedLibraries;
 use crate::shared_settings::Edit;
@@ -160,12 +160,12 @@ impl OptionalMember {
         self.record().map(Record::to_string)
     }
 
-    /// A replica's dataset has changed other than by replication.
+    /// Keeps a replica out of the in-sync set until its next full resync.
     #[cold]
-    pub(crate) fn taint(&mut self) {
+    pub(crate) fn taint(&mut self, cause: Taint) {
         match &mut self.member {
-            Some(member) => member.lossless.taint(),
-            None => self.setup.is_tainted = true,
+            Some(member) => member.lossless.taint(cause),
+            None => self.setup.taint = Some(cause),
         }
     }
 
@@ -173,7 +173,7 @@ impl OptionalMember {
     pub(super) fn renew_copy(&mut self) {
         match &mut self.member {
             Some(member) => member.lossless.renew_copy(),
-            None => self.setup.is_tainted = false,
+            None => self.setup.taint = None,
         }
     }
 }

@@ -112,14 +112,16 @@ impl Node {
 
 /// Full resyncs.
 impl Node {
-    /// Replaces the data of a replica that has had local writes, once it can get no further ones.
+    /// Replaces the data of a tainted replica, once it can get no further local writes.
     pub(super) fn resync_if_tainted(&mut self, now: Now, out: &mut Out) {
         let is_read_only = self.config.replica.read_only && self.config.memory.replica_ignores;
-        let is_tainted = self.member.is_enrolled() && self.member.get().lossless.is_tainted();
-        if is_tainted && is_read_only && self.primary_link.is_up() {
-            let text = "Requesting a full resync to join the in-sync set. Unless an earlier line \
-                        names another cause, this replica has had local writes";
-            out.log(Level::Notice, format_args!("{text}"));
+        if self.member.is_enrolled()
+            && let Some(cause) = self.member.get().lossless.taint_cause()
+            && is_read_only
+            && self.primary_link.is_up()
+        {
+            let text = "Requesting a full resync to join the in-sync set, because this replica";
+            out.log(Level::Notice, format_args!("{text} {}", cause.description()));
             self.drop_link(now, out);
             self.stream.mark_unsynced();
         }

@@ -4,6 +4,7 @@ use super::admit::{self, CommandRejection, GateError};
 use super::muting::arm_reply_skip;
 use crate::clustering::{LATE_KEY, RouteContext};
 use crate::data::is_live;
+use crate::lossless_mode::Taint;
 use crate::memory::QueueEffect;
 use crate::node::Node;
 use authority::access::{Operation, Verdict};
@@ -234,7 +235,7 @@ impl Node {
         taken: EffectsSummary,
         args: &[&[u8]],
     ) {
-        self.member.taint();
+        self.member.taint(Taint::LocalChange);
         self.data.local_keys.remember(spec, db, args, &self.data.keyspace);
         if !self.stream.is_muted() {
             self.log_local_write(db, taken, args);

@@ -238,28 +238,85 @@ fn a_primary_is_not_replaced_for_the_local_writes_of_its_scripts() {
     assert_eq!((d.info(0, "role"), d.ask(0, "GET local")), ("master".into(), "1".into()));
 }
 
-#[test]
-fn a_copy_that_has_lost_the_hash_seed_with_its_settings_resyncs_and_is_compared() {
-    for is_primary in [false, true] {
-        let mut d = Deployment::replica_set();
-        run(&mut d, 0, &["SET old 1"]);
-        d.world.write_file(d.hosts[2], "settings-6379.conf", b"");
-        if is_primary {
-            // A failover reaches it before it has learnt of the seed.
-            d.world.kill(d.machines[2]);
-            run(&mut d, 1, &["CONFIG SET replica-priority 0"]);
-            d.world.kill(d.machines[0]);
-            d.start_again(2);
-            d.wait(2, "role", "master");
-            run(&mut d, 1, &["CONFIG SET replica-priority 100"]);
-            d.start_again(0);
-        } else {
-            d.restart(2);
-        }
-        d.world.run_for(Span::secs(30));
-        assert_eq!(d.info(2, "deployment_hash_seed"), "shared", "{}", d.tail());
-        let primary = (0..3).find(|server| d.info(*server, "role") == "master").unwrap();
-        assert_eq!((d.count(primary, "lossless_copies"), compare(&mut d, primary)), (3, None));
-        assert_eq!(d.ask(2, "GET old"), "1");
+/// Empties the settings files of these servers and restarts them together.
+fn lose_hash_seed(d: &mut Deployment, servers: &[usize]) {
+    for server in servers {
+        d.world.kill(d.machines[*server]);
+        d.world.write_file(d.hosts[*server], "settings-6379.conf", b"");
     }
+    servers.iter().for_each(|server| d.start_again(*server));
+    d.world.run_for(Span::secs(10));
+    for server in servers {
+        d.wait(*server, "deployment_hash_seed", "own");
+    }
+}
+
+fn fill(d: &mut Deployment) {
+    let script = b"for i = 1, 20000 do redis.call('SET', 'key:' .. i, i) end";
+    assert_eq!(d.ask_words(0, &[b"EVAL", script, b"0"]), "(null)");
+}
+
+#[test]
+fn replicas_without_the_hash_seed_resync_one_at_a_time_and_are_compared() {
+    let mut d = Deployment::replica_set();
+    fill(&mut d);
+    lose_hash_seed(&mut d, &[1, 2]);
+    d.wait(0, "lossless_copies", "3");
+    let full_syncs = d.count(0, "sync_full");
+    assert_eq!(d.ask(0, "LOSSLESS COMPARE"), ":0");
+    for _ in 0..6000 {
+        d.world.run_for(Span::millis(10));
+        assert!(d.count(0, "lossless_copies") >= 2, "{}", d.tail());
+    }
+    for server in [1, 2] {
+        assert_eq!(d.info(server, "deployment_hash_seed"), "shared", "{}", d.tail());
+        assert_eq!(d.logged(server, "because this replica has loaded its keys without"), 1);
+    }
+    assert_eq!((d.count(0, "lossless_comparisons"), d.count(0, "lossless_differences")), (1, 0));
+    assert_eq!((d.count(0, "sync_full"), d.count(0, "lossless_copies")), (full_syncs + 2, 3));
+}
+
+#[test]
+fn a_primary_without_the_hash_seed_hands_over_and_then_resyncs() {
+    let mut d = Deployment::replica_set();
+    fill(&mut d);
+    lose_hash_seed(&mut d, &[2]);
+    run(&mut d, 1, &["CONFIG SET replica-priority 0"]);
+    d.restart_after(0, Span::secs(5));
+    d.wait(2, "lossless_copies", "3");
+    run(&mut d, 1, &["CONFIG SET replica-priority 100"]);
+    run(&mut d, 2, &["LOSSLESS COMPARE"]);
+    d.world.run_for(Span::secs(20));
+    let primary = (0..2).find(|server| d.info(*server, "role") == "master").unwrap();
+    assert_eq!(compare(&mut d, primary), None);
+    d.wait(2, "deployment_hash_seed", "shared");
+    d.wait(primary, "lossless_copies", "3");
+    assert_eq!(d.ask(2, "GET key:20000"), "20000");
+}
+
+#[test]
+fn no_copy_resyncs_for_its_hash_seed_if_one_copy_would_remain() {
+    let mut d = Deployment::replica_set();
+    fill(&mut d);
+    lose_hash_seed(&mut d, &[2]);
+    d.world.kill(d.machines[1]);
+    d.wait(0, "lossless_copies", "2");
+    let full_syncs = d.count(0, "sync_full");
+    run(&mut d, 0, &["LOSSLESS COMPARE"]);
+    d.world.run_for(Span::secs(30));
+    assert_eq!(d.info(0, "lossless_compare_waits_for"), "10.0.0.3:6379");
+    assert_eq!((d.count(0, "sync_full"), d.count(0, "lossless_comparisons")), (full_syncs, 0));
+}
+
+#[test]
+fn a_resync_that_keeps_the_hash_seed_is_not_repeated() {
+    let mut d = Deployment::replica_set();
+    fill(&mut d);
+    lose_hash_seed(&mut d, &[2]);
+    run(&mut d, 2, &["CONFIG SET repl-diskless-load swapdb"]);
+    let full_syncs = d.count(0, "sync_full");
+    run(&mut d, 0, &["LOSSLESS COMPARE"]);
+    d.world.run_for(Span::secs(60));
+    assert_eq!(d.info(0, "lossless_compare_waits_for"), "10.0.0.3:6379");
+    assert_eq!(d.count(0, "sync_full"), full_syncs + 1);
 }
