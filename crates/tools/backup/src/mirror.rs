@@ -13,7 +13,7 @@ use super::encryption::Keys;
 use super::follow::{ClockSetBack, Follower, now};
 use super::primaries::Seed;
 use super::{Error, Result, metrics};
-use client::{ConnectionOptions, address};
+use client::{Address, ConnectionOptions, address};
 use promote::Eviction;
 use replacement::Confirmations;
 use standby::Standby;
@@ -99,7 +99,8 @@ struct Sites {
 
 impl Sites {
     fn source(&self, site: &str) -> Result<Seed> {
-        self.seed(site, self.connection.clone())
+        let (address, access) = self.locate(site, self.connection.clone())?;
+        Ok(Seed::at(address, access, self.master.clone(), true))
     }
 
     fn target(&self, site: &str) -> Result<Seed> {
@@ -109,11 +110,12 @@ impl Sites {
         for (name, value) in [("--user", user), ("--pass", password)] {
             value.map(|bytes| options.set(name, &bytes)).transpose().map_err(Error::refused)?;
         }
+        let (address, access) = self.locate(site, options)?;
         let hint = "Give the target's password in HOLDFAST_TARGET_AUTH.";
-        Ok(self.seed(site, options)?.with_password_hint(hint))
+        Ok(Seed::at(address, access.with_password_hint(hint), self.master.clone(), true))
     }
 
-    fn seed(&self, site: &str, mut options: ConnectionOptions) -> Result<Seed> {
+    fn locate(&self, site: &str, mut options: ConnectionOptions) -> Result<(Address, Access)> {
         let address = if site.contains("://") {
             options.set("-u", site.as_bytes()).map_err(Error::refused)?;
             let address = options.address().map_err(Error::refused)?;
@@ -122,8 +124,7 @@ impl Sites {
             address::parse_or(site, 6379).map_err(Error::refused)?
         };
         let connector = options.connector(Duration::ZERO).map_err(Error::refused)?;
-        let access = Access::new(&connector, self.sentinels.credentials());
-        Ok(Seed::at(address, access, self.master.clone(), true))
+        Ok((address, Access::new(&connector, self.sentinels.credentials())))
     }
 }
 

@@ -17,8 +17,6 @@ pub(super) struct Seed {
     master: Option<String>,
     /// `master` may be meant for another deployment.
     shares_master: bool,
-    /// Where the operator has to put its password.
-    password_hint: &'static str,
     pub(super) access: Access,
 }
 
@@ -54,18 +52,13 @@ impl Seed {
         shares_master: bool,
     ) -> Self {
         let surveyor = Mutex::new(Surveyor::new(address, access.clone()));
-        Seed { surveyor, master, shares_master, password_hint: survey::PASSWORD_HINT, access }
-    }
-
-    pub(super) fn with_password_hint(self, password_hint: &'static str) -> Self {
-        Seed { password_hint, ..self }
+        Seed { surveyor, master, shares_master, access }
     }
 
     pub(super) fn survey(&self, wait: Duration) -> Result<Deployment> {
         let mut deployment =
             self.surveyor.lock().unwrap_or_else(PoisonError::into_inner).survey(wait);
         if let Some(error) = deployment.error() {
-            let error = error.replace(survey::PASSWORD_HINT, self.password_hint);
             return Err(Error::Server(format!("{}: {error}", deployment.nodes[0].name())));
         }
         let is_meant = !self.shares_master || deployment.kind == Kind::Sentinel;

@@ -1,6 +1,6 @@
 //! The command-line arguments that name a deployment.
 
-use crate::{Access, TIMEOUT, explain, name};
+use crate::{Access, TIMEOUT, name};
 use client::{Address, Code, ConnectionOptions, Credentials, address};
 use std::error::Error;
 use std::ffi::OsString;
@@ -69,7 +69,7 @@ impl Target {
         let access = Access::new(&self.connection.connector(TIMEOUT)?, sentinel);
         let unreadable = |error| {
             let hint = if may_be_proxy(&error) { PROXY_HINT } else { "" };
-            format!("cannot read {}: {}{hint}", name(&seed), explain(&error))
+            format!("cannot read {}: {}{hint}", name(&seed), access.explain(&error))
         };
         let mut connection = access.connect(&seed).map_err(unreadable)?;
         // A proxy answers INFO with that of one of its servers.

@@ -23,7 +23,7 @@ pub use access_rules::AccessRules;
 pub use arguments::{SentinelLogin, Target};
 pub use client_load::ClientLoad;
 pub use deployment::{Deployment, Kind, Node, OpenSlot, Role, Shard};
-pub use probe::{Access, PASSWORD_HINT, explain};
+pub use probe::Access;
 pub use reading::{CLIENT_NAME, Group, Load, Reading, SlowCommand};
 pub use surveyor::Surveyor;
 pub use units::name;

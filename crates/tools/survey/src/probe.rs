@@ -11,6 +11,9 @@ use std::time::Instant;
 /// The configuration is part of one reading in this many.
 const CONFIG_INTERVAL: u64 = 10;
 
+const PASSWORD_HINT: &str =
+    "Give its password with -a or REDISCLI_AUTH, or for a Sentinel --sentinel-pass.";
+
 /// How to connect to the nodes of a deployment.
 #[derive(Clone, Debug)]
 pub struct Access {
@@ -18,13 +21,34 @@ pub struct Access {
     pub servers: Connector,
     /// For Sentinels that have other credentials, or none.
     sentinels: Connector,
+    /// Where the operator has to put the password.
+    password_hint: &'static str,
 }
 
 impl Access {
     /// Sentinels use the transport of `servers`.
     pub fn new(servers: &Connector, sentinels: Option<Credentials>) -> Self {
         let servers = servers.with_timeout(crate::TIMEOUT);
-        Access { sentinels: servers.with_credentials(sentinels), servers }
+        Access {
+            sentinels: servers.with_credentials(sentinels),
+            servers,
+            password_hint: PASSWORD_HINT,
+        }
+    }
+
+    /// For a deployment whose password is not given in the usual way.
+    #[must_use]
+    pub fn with_password_hint(self, password_hint: &'static str) -> Self {
+        Access { password_hint, ..self }
+    }
+
+    /// Why a node cannot be read, without its address.
+    pub fn explain(&self, error: &Error) -> String {
+        match error {
+            Error::Connect(_, cause) | Error::Io(_, cause) => reason(cause),
+            _ if error.is_authentication() => format!("{} {}", error.cause(), self.password_hint),
+            _ => error.cause(),
+        }
     }
 
     /// Whether reading the deployment takes a password or a certificate.
@@ -121,19 +145,6 @@ impl Probe {
         let reading = Arc::new(reading);
         self.previous = Some((Instant::now(), Arc::clone(&reading)));
         Ok(reading)
-    }
-}
-
-/// What [`explain`] says after an error of authentication.
-pub const PASSWORD_HINT: &str =
-    "Give its password with -a or REDISCLI_AUTH, or for a Sentinel --sentinel-pass.";
-
-/// Why a node cannot be read, without its address.
-pub fn explain(error: &Error) -> String {
-    match error {
-        Error::Connect(_, cause) | Error::Io(_, cause) => reason(cause),
-        _ if error.is_authentication() => format!("{} {PASSWORD_HINT}", error.cause()),
-        _ => error.cause(),
     }
 }
 

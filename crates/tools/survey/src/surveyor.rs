@@ -112,7 +112,7 @@ impl Surveyor {
         probe.is_busy = false;
         let sample = self.samples.entry(address).or_default();
         sample.ip = ip.or(sample.ip);
-        sample.error = reading.as_ref().err().map(probe::explain);
+        sample.error = reading.as_ref().err().map(|error| self.access.explain(error));
         sample.is_rejecting = matches!(reading, Err(Error::Reply(..)));
         if let Ok(reading) = reading {
             // A node that has left its cluster is forgotten although it replies.

@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use survey::units::name;
-use survey::{Access, Deployment, Kind, Node, explain};
+use survey::{Access, Deployment, Kind, Node};
 use wire::value::Value;
 
 /// The length of each ranking.
@@ -125,13 +125,15 @@ fn read_primary(primary: &Node, access: &Access, limit: Duration) -> Rankings {
         Err(error) if error.is(Code::UnknownCommand) => {
             omissions.push(format!("{node} lacks HOTKEYS, so its hot keys are unknown."));
         }
-        Err(error) => omissions.push(format!("{node} reported no hot keys: {}", explain(&error))),
+        Err(error) => {
+            omissions.push(format!("{node} reported no hot keys: {}", access.explain(&error)))
+        }
     }
     match connect().and_then(|mut link| scan(&mut link, limit, &mut large)) {
         Ok(None) => {}
         Ok(Some(percent)) => omissions
             .push(format!("{node}: {percent}% of the keys were scanned in {} s.", limit.as_secs())),
-        Err(error) => omissions.push(format!("{node} was not scanned: {}", explain(&error))),
+        Err(error) => omissions.push(format!("{node} was not scanned: {}", access.explain(&error))),
     }
     let ((hottest_keys, hottest_slots), (largest_keys, largest_slots)) =
         (hot.finish(), large.finish());
