@@ -11,7 +11,6 @@ use super::{measure, peers, report};
 use anyhow::{Context, Result, ensure};
 use calls::{Call, Random};
 use std::time::{Duration, Instant};
-use testkit::connection::Connection;
 use testkit::{Server, measured};
 
 /// The elements of a key.
@@ -22,7 +21,6 @@ const TARGET: f64 = 1.1;
 const SAMPLE_TIME: Duration = Duration::from_millis(8);
 /// A call that uses up its keys gets new ones, with this many elements in all calls of a sample.
 const FRESH_ELEMENTS: u64 = 20_000;
-const PIPELINE_BYTES: usize = 32 << 10;
 
 /// What one call costs on one server.
 #[derive(Clone, Copy)]
@@ -90,7 +88,7 @@ fn cost(call: &Call, size: u64, server: &Server, rounds: usize) -> Result<Cost> 
     let mut dump = datasets::load(&mut client, call, size, instances)?;
     let resident = server.reset_peak_memory()?;
     // A single call shows the memory of the command, without that of a pipeline's replies.
-    send(&mut client, &call.requests(0, size, &dump, &mut random))?;
+    measure::send_encoded(&mut client, &call.requests(0, size, &dump, &mut random))?;
     let mebibytes = server.peak_mebibytes().saturating_sub(resident);
     let (mut count, mut micros, mut samples) = (instances, f64::MAX, 0);
     while samples < rounds {
@@ -100,7 +98,7 @@ fn cost(call: &Call, size: u64, server: &Server, rounds: usize) -> Result<Cost> 
         let each = |number| call.requests(number % instances, size, &dump, &mut random);
         let requests = Vec::from_iter((0..count).flat_map(each));
         let (before, start) = (measure::settled(server.pid())?, Instant::now());
-        send(&mut client, &requests)?;
+        measure::send_encoded(&mut client, &requests)?;
         if !call.uses_up_keys() && samples == 0 && start.elapsed() < SAMPLE_TIME {
             count *= 4;
             continue;
@@ -110,23 +108,4 @@ fn cost(call: &Call, size: u64, server: &Server, rounds: usize) -> Result<Cost> 
         samples += 1;
     }
     Ok(Cost { micros, mebibytes })
-}
-
-/// Sends encoded requests in pipelines. An error reply is an error.
-fn send(client: &mut Connection, mut requests: &[Vec<u8>]) -> Result<()> {
-    while !requests.is_empty() {
-        let (mut pipeline, mut count) = (Vec::new(), 0);
-        while pipeline.len() < PIPELINE_BYTES
-            && let Some(request) = requests.split_off_first()
-        {
-            pipeline.extend_from_slice(request);
-            count += 1;
-        }
-        client.write_bytes(&pipeline)?;
-        for _ in 0..count {
-            let reply = client.raw_reply()?.context("the server closed the connection")?;
-            ensure!(reply[0] != b'-', "a command failed: {}", reply.escape_ascii());
-        }
-    }
-    Ok(())
 }

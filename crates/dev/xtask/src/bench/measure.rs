@@ -102,15 +102,24 @@ pub(crate) fn preload(load: &mut Load, keys: u64, value: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// Sends lines in pipelines of about 32 KB. An error reply is an error.
+/// Sends lines in pipelines. An error reply is an error.
 pub(crate) fn send_all(client: &mut Connection, lines: impl Iterator<Item = String>) -> Result<()> {
-    let mut lines = lines.peekable();
-    while lines.peek().is_some() {
+    send_encoded(client, lines.map(|line| requests([line.as_str()])))
+}
+
+/// The same for encoded requests.
+pub(crate) fn send_encoded(
+    client: &mut Connection,
+    requests: impl IntoIterator<Item = impl AsRef<[u8]>>,
+) -> Result<()> {
+    const PIPELINE_BYTES: usize = 32 << 10;
+    let mut requests = requests.into_iter().peekable();
+    while requests.peek().is_some() {
         let (mut pipeline, mut count) = (Vec::new(), 0);
-        while pipeline.len() < 32 << 10
-            && let Some(line) = lines.next()
+        while pipeline.len() < PIPELINE_BYTES
+            && let Some(request) = requests.next()
         {
-            pipeline.extend(requests([line.as_str()]));
+            pipeline.extend_from_slice(request.as_ref());
             count += 1;
         }
         client.write_bytes(&pipeline)?;

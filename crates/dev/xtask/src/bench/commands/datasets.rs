@@ -1,7 +1,7 @@
 //! The keys and scripts that the calls of `--commands` use.
 
 use super::calls::{Call, Values};
-use super::send;
+use crate::bench::measure::send_encoded;
 use anyhow::{Result, bail};
 use testkit::client::request;
 use testkit::connection::Connection;
@@ -49,7 +49,10 @@ const DATASETS: [(&str, Fill); 20] = [
 ];
 
 pub(super) fn load_scripts(client: &mut Connection) -> Result<()> {
-    send(client, &[request(&["SCRIPT", "LOAD", SCRIPT]), request(&["FUNCTION", "LOAD", LIBRARY])])
+    send_encoded(
+        client,
+        &[request(&["SCRIPT", "LOAD", SCRIPT]), request(&["FUNCTION", "LOAD", LIBRARY])],
+    )
 }
 
 /// Replaces all keys with those that a call names. Returns the dump of its last key, if it needs
@@ -79,7 +82,7 @@ pub(super) fn load(
             }
         }
     }
-    send(client, &requests)?;
+    send_encoded(client, &requests)?;
     let Some((key, _)) = datasets.last().filter(|_| call.text().contains("<dump>")) else {
         return Ok(Vec::new());
     };
