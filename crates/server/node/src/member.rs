@@ -40,10 +40,12 @@ mod situation;
 mod users;
 mod witness_links;
 
+pub(crate) use crate::lossless_mode::Taint;
+
 use crate::comparison::Comparison;
 use crate::file_owner::{FileIds, FileOwner};
 use crate::index_digest::IndexDigest;
-use crate::lossless_mode::{HeldReplies, LosslessMode, Taint};
+use crate::lossless_mode::{HeldReplies, LosslessMode};
 use crate::member_profile::MemberProfile;
 use crate::node::Node;
 use crate::proxy_route::ProxyRoute;

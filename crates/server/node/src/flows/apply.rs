@@ -1,7 +1,7 @@
 //! Applies a command of the replication stream or of the AOF.
 
 use super::delete_slots::is_flushslot;
-use crate::lossless_mode::Taint;
+use crate::member::Taint;
 use crate::node::Node;
 use crate::replica::{changes_no_keys, translate};
 use crate::stream_note::StreamNote;

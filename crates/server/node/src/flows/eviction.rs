@@ -1,7 +1,7 @@
 //! Enforces `maxmemory` and client buffer limits: evicts keys and clients, or reports OOM.
 
 use crate::clients::LimitContext;
-use crate::lossless_mode::Taint;
+use crate::member::Taint;
 use crate::memory::{Memory, MemoryUsers, QueueEffect, eviction_rule};
 use crate::node::Node;
 use crate::request::RequestContext;

@@ -4,7 +4,7 @@ use super::admit::{self, CommandRejection, GateError};
 use super::muting::arm_reply_skip;
 use crate::clustering::{LATE_KEY, RouteContext};
 use crate::data::is_live;
-use crate::lossless_mode::Taint;
+use crate::member::Taint;
 use crate::memory::QueueEffect;
 use crate::node::Node;
 use authority::access::{Operation, Verdict};
