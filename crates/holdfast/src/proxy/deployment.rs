@@ -35,7 +35,8 @@ pub(super) fn run(options: &Options, tls: ProxyTls) -> Result<bool, String> {
         }
         Some(_) => {
             let DeploymentConfig { peers: nodes, credentials, replicas, .. } = config;
-            let seeds = Seeds { nodes, credentials, is_deployment: true, replicas };
+            let seeds =
+                Seeds { nodes, credentials, is_embedded: false, is_deployment: true, replicas };
             super::run_relay(options, super::cluster(options, seeds)?, tls)
         }
         None => Ok(true),

@@ -85,7 +85,11 @@ pub(super) fn start(
         backlog: config.process.tcp_backlog,
         admission: config.admission.for_proxy(),
         filters_commands: false,
-        servers: BackendConfig::Cluster(Seeds { nodes: vec![node], ..Seeds::default() }),
+        servers: BackendConfig::Cluster(Seeds {
+            nodes: vec![node],
+            is_embedded: true,
+            ..Seeds::default()
+        }),
     };
     let relay = Relay::new(RelaySetup {
         frontends: vec![front],

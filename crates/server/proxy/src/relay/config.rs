@@ -83,6 +83,8 @@ pub struct Seeds {
     pub nodes: Vec<Target>,
     /// `None` if no authentication is needed.
     pub credentials: Option<Credentials>,
+    /// The only node embeds this proxy, and sends it the slot map.
+    pub is_embedded: bool,
     /// The nodes are known to be a deployment. A node tells the proxy that it embeds by itself.
     pub is_deployment: bool,
     /// How the proxy of such a deployment uses its replicas.

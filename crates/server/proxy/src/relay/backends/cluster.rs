@@ -152,6 +152,8 @@ impl Cluster {
         if let (Some(map), Some(node)) = (self.own_map.clone(), self.seeds.nodes.first()) {
             let node = links.server_index(node, self.front);
             return self.slots_received(node, &map, links, now, out);
+        } else if self.seeds.is_embedded {
+            return;
         }
         let known = self.servers.iter().map(|server| links.target(*server));
         let mut nodes: Vec<&Target> = known.chain(&self.seeds.nodes).collect();

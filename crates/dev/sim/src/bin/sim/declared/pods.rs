@@ -146,8 +146,11 @@ fn config(directives: &RefCell<Directives>) -> Config {
 /// The proxy of a cluster node.
 fn new_relay(config: &Config) -> proxy::Relay {
     let node = connector::Target { host: Ipv4Addr::LOCALHOST.to_string(), port: PORT };
-    let servers =
-        proxy::BackendConfig::Cluster(proxy::Seeds { nodes: vec![node], ..Default::default() });
+    let servers = proxy::BackendConfig::Cluster(proxy::Seeds {
+        nodes: vec![node],
+        is_embedded: true,
+        ..Default::default()
+    });
     let listen = vec![(ListenOn::Tcp((Ipv4Addr::UNSPECIFIED, PROXY_PORT).into()), true)];
     let admission = config.admission.for_proxy();
     proxy::Relay::new(proxy::RelaySetup {
