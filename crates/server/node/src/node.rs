@@ -460,7 +460,8 @@ impl Node {
 
     /// Recounts the replicas for `min-replicas-to-write`. In lossless mode only in-sync ones count.
     pub(crate) fn count_good_replicas(&mut self, now: Now) {
-        let in_sync = self.member.responsive_replicas(now.mono);
+        let in_sync =
+            self.member.responsive_replicas(now.mono).filter(|_| !self.awaits_first_replica());
         self.replica_links.count_good(&self.config.repl, in_sync, now.mono);
     }
 

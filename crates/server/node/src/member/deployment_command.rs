@@ -217,9 +217,10 @@ impl Node {
                     format_args!("Joined the deployment '{name}' ({deployment})"),
                 );
                 // The nodes of a new cluster have no slots, and so no clients.
-                let has_keys_to_serve =
-                    self.clustering.as_ref().is_none_or(ClusterState::holds_slots);
-                let is_adopted = self.serves_until_adopted() && has_keys_to_serve;
+                let is_adopted = match &self.clustering {
+                    Some(clustering) => clustering.holds_slots(),
+                    None => self.serves_until_adopted(),
+                };
                 self.member.get_mut().profile.set_adopted(is_adopted);
                 self.member.get_mut().lossless.set_membership(Some(membership));
                 self.shared.change(deployment::Settings::forget_versions);

@@ -43,26 +43,39 @@ impl Node {
         reason
     }
 
-    /// `min-replicas-to-write`, which `min-replicas-max-lag 0` disables. A deployment's default
-    /// does not stop the clients of an adopted primary while its first replica syncs.
+    /// The in-sync replicas that a write needs: `min-replicas-to-write`, which
+    /// `min-replicas-max-lag 0` disables.
     pub(crate) fn min_replicas(&self) -> usize {
-        let record = self.member.record();
-        let awaits_first_replica = !self.is_member()
-            || self.member.get().profile.is_adopted()
-                && record.is_none_or(Record::has_only_had_founder);
-        if self.config.repl.max_lag == 0 || awaits_first_replica && self.has_default_min_replicas()
-        {
+        if self.awaits_first_replica() { 0 } else { self.configured_min_replicas() }
+    }
+
+    /// A deployment's default applies only once the shard has had a replica.
+    fn configured_min_replicas(&self) -> usize {
+        let is_early = !self.is_member() || self.awaits_first_replica();
+        if self.config.repl.max_lag == 0 || is_early && self.has_default_min_replicas() {
             0
         } else {
             self.config.repl.min_replicas as usize
         }
     }
 
+    /// Whether this primary has been adopted, and no replica has joined its in-sync set yet. It
+    /// admits writes as it did before, so that the adoption stops no client.
+    pub(crate) fn awaits_first_replica(&self) -> bool {
+        self.is_member()
+            && self.member.get().profile.is_adopted()
+            && self.member.record().is_none_or(Record::has_only_had_founder)
+    }
+
     /// The number of replicas without which a write gets NOREPLICAS. A server of a deployment that
     /// is not serving has a more useful error for the client.
     pub(crate) fn replicas_to_admit_writes(&self) -> usize {
         let is_serving = self.is_member() && self.member.is_serving();
-        if is_serving || !self.has_default_min_replicas() { self.min_replicas() } else { 0 }
+        if is_serving || !self.has_default_min_replicas() {
+            self.configured_min_replicas()
+        } else {
+            0
+        }
     }
 
     /// Whether a write that lacks a replica gets CLUSTERDOWN, after which clients and proxies

@@ -74,6 +74,23 @@ fn an_adopted_primary_keeps_its_keys_and_accepts_writes_before_it_has_a_replica(
 }
 
 #[test]
+fn a_stated_minimum_of_replicas_rejects_no_write_during_the_adoption() {
+    let mut d = Deployment::with(1, 3, |config| {
+        config.apply("min-replicas-to-write", &["1"]).expect("a valid number");
+    });
+    (1..3).for_each(|replica| d.attach(replica, 0));
+    d.world.run_for(Span::secs(2));
+    let rejections = d.logged(0, "Rejecting writes");
+    for server in 0..3 {
+        let words = ["CONFIG", "SET", "deployment-name", "shop", "deployment-peers", &peers()];
+        assert_eq!(d.ask_words(server, &words.map(str::as_bytes)), "OK");
+    }
+    d.wait(0, "lossless_copies", "3");
+    assert_eq!(d.logged(0, "Rejecting writes"), rejections, "{}", d.tail());
+    assert_eq!(d.info(0, "deployment_min_replicas"), "1");
+}
+
+#[test]
 fn the_replica_that_is_ahead_is_elected_so_that_no_write_waits_for_a_full_resync() {
     for (ahead, behind) in [(1, 2), (2, 1)] {
         let mut d = Deployment::with(1, 3, declare);
