@@ -39,8 +39,9 @@ pub(super) enum Conflict {
     #[error(
         "This server has {0}, but lossless mode now exists only in a deployment. Nothing was \
          changed. Give all servers and witnesses the same 'deployment-name' and \
-         'deployment-peers': they then keep their data. A Sentinel can no longer be a witness. See \
-         'Lossless mode without a deployment' in the upgrade guide."
+         'deployment-peers', and in a cluster its present 'deployment-shards' and \
+         'deployment-replicas': they then keep their data. A Sentinel can no longer be a witness. \
+         See 'Lossless mode without a deployment' in the upgrade guide."
     )]
     NoDeployment(&'static str),
 }

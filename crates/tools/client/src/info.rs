@@ -47,6 +47,12 @@ impl Info {
         self.field("role") == Some("slave")
     }
 
+    /// The address from which a replica replicates.
+    pub fn primary(&self) -> Option<Address> {
+        let port = self.field("master_port")?.parse().ok()?;
+        Some((self.field("master_host")?.into(), port))
+    }
+
     /// Whether the reply has a section with this heading.
     pub fn has_section(&self, title: &str) -> bool {
         self.0.lines().any(|line| line.strip_prefix("# ") == Some(title))

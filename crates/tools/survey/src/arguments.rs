@@ -1,10 +1,11 @@
 //! The command-line arguments that name a deployment.
 
 use crate::{Access, TIMEOUT, name};
-use client::{Address, Code, ConnectionOptions, Credentials, address};
+use client::{Address, Code, ConnectionOptions, Credentials, address, wait_until};
 use std::error::Error;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
+use std::time::Duration;
 
 const PROXY_HINT: &str = ". If that is a proxy port, give the server's client port instead";
 
@@ -61,6 +62,14 @@ impl Target {
     /// The URI has no valid address, a TLS file is invalid, the password prompt failed, or the
     /// node cannot be read.
     pub fn resolve(&self) -> Result<(Address, Access), Box<dyn Error>> {
+        self.resolve_within(Duration::ZERO)
+    }
+
+    /// The same for a node that may be starting: it has this much time to accept a connection.
+    ///
+    /// # Errors
+    /// See [`Target::resolve`].
+    pub fn resolve_within(&self, timeout: Duration) -> Result<(Address, Access), Box<dyn Error>> {
         let seed = match &self.node {
             Some(node) => node.clone(),
             None => self.connection.address()?.ok_or(client::Error::NoAddress)?,
@@ -71,6 +80,10 @@ impl Target {
             let hint = if may_be_proxy(&error) { PROXY_HINT } else { "" };
             format!("cannot read {}: {}{hint}", name(&seed), access.explain(&error))
         };
+        let is_closed = || matches!(access.connect(&seed), Err(client::Error::Connect(..)));
+        if !timeout.is_zero() {
+            wait_until(timeout, || !is_closed());
+        }
         let mut connection = access.connect(&seed).map_err(unreadable)?;
         // A proxy answers INFO with that of one of its servers.
         if connection

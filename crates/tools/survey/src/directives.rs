@@ -31,6 +31,7 @@ pub(crate) const NO_FAILOVER: &str = "cluster-replica-no-failover";
 pub(crate) fn all() -> Vec<&'static str> {
     let others = [NO_FAILOVER, "lossless", "lossless-witnesses", "masteruser"];
     let checklist = [
+        "deployment-paused",
         "deployment-replicas",
         "lossless-auto-takeover",
         "maxmemory-clients",

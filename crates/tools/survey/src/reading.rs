@@ -355,8 +355,17 @@ impl Reading {
 
     /// The address from which a replica replicates.
     pub fn primary(&self) -> Option<Address> {
-        let port = self.info.field("master_port")?.parse().ok()?;
-        Some((self.info.field("master_host")?.into(), port))
+        self.info.primary()
+    }
+
+    /// Whether it keeps the manager of its deployment from acting.
+    pub fn pauses_manager(&self) -> bool {
+        self.is_declared() && self.config.text("deployment-paused") == Some("yes")
+    }
+
+    /// Whether it has loaded its keys without the hash seed of its deployment.
+    pub fn has_own_hash_seed(&self) -> bool {
+        self.info.field("deployment_hash_seed") == Some("own")
     }
 
     /// The connected replicas, as this node names them, with their acknowledged offsets.

@@ -135,6 +135,8 @@ fn a_disable_that_has_left_the_primary_without_a_majority_can_be_completed() {
         app.line("AUTH app secret");
         app.line("CONFIG GET port").starts_with("-LOADING")
     });
+    lossless("enable", port, (1, "If holdfast lossless disable was interrupted"));
+    assert!(!is_saved(&servers[0], "deployment-paused yes"));
     lossless("disable", port, OFF);
     expect(port, "SET again 1", "+OK");
 }
@@ -346,4 +348,51 @@ fn a_failed_enable_or_disable_can_be_repeated() {
             });
         });
     }
+}
+
+/// A manual cluster of three shards with keys, which is then converted.
+fn converted_cluster(replicas: u16) -> Nodes {
+    let count = 3 * (1 + replicas);
+    let nodes = Nodes::start(Program::Holdfast, count);
+    let all = Vec::from_iter((0..count).map(|node| nodes.at(node))).join(" ");
+    nodes.expect(0, &format!("create --yes --replicas {replicas} {all}"), "");
+    for replica in &nodes.nodes[3..] {
+        replica.client().wait_for_info("master_link_status", "up");
+    }
+    nodes.fill(200);
+    lossless("compare", nodes.port, (1, "Run holdfast lossless enable first"));
+    lossless("enable", nodes.port, ON);
+    nodes
+}
+
+#[test]
+fn a_converted_cluster_rejects_no_write_and_is_compared_without_a_restart() {
+    let nodes = converted_cluster(2);
+    for primary in &nodes.nodes[..3] {
+        let log = primary.dir.log();
+        let mut before_second_record = log.split("in sync are").take(2);
+        assert!(!before_second_record.any(|part| part.contains("Rejecting writes")), "{log}");
+    }
+    let report = lossless("compare", nodes.port, (0, "are equal"));
+    assert_eq!(report.matches("are equal").count(), 3, "{report}");
+}
+
+#[test]
+fn compare_names_the_servers_of_a_small_shard_that_need_a_restart() {
+    let nodes = converted_cluster(1);
+    lossless("compare --timeout 3600", nodes.port, (1, "Restart these servers, one at a time"));
+}
+
+#[test]
+fn wait_outlasts_the_start_of_its_server() {
+    let mut servers = replicated("");
+    lossless("enable", servers[0].port, ON);
+    let port = servers[1].port;
+    servers[1].process.kill();
+    std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| lossless("wait", port, ON));
+        lossless("wait --timeout 1", port, (1, "cannot read"));
+        servers[1].restart();
+        waiting.join().unwrap();
+    });
 }

@@ -78,11 +78,12 @@ enum Action {
 /// The arguments are invalid, the given node cannot be read, or the change was refused or failed.
 pub fn run(options: &Options) -> Result<bool, Box<dyn std::error::Error>> {
     let settings = options.settings()?;
-    let (seed, access) = options.target.resolve()?;
+    let timeout = Duration::from_secs(options.timeout.into());
+    let startup_time = if options.action == Action::Wait { timeout } else { Duration::ZERO };
+    let (seed, access) = options.target.resolve_within(startup_time)?;
     let report = |line: &str| {
         if options.json { eprintln!("{}", one_line(line)) } else { println!("{}", one_line(line)) }
     };
-    let timeout = Duration::from_secs(options.timeout.into());
     let (master, needs_one) =
         (options.master.as_deref(), !matches!(options.action, Action::Status | Action::Wait));
     let survey_from = |seed: &Address| {

@@ -3,16 +3,18 @@
 use crate::lossless::error::{Error, Result};
 use client::info::Info;
 use client::table::{bar, plural};
-use client::{Address, Connection};
+use client::{Address, Connection, wait_until};
 use serde::Serialize;
 use std::io::IsTerminal;
 use std::thread;
 use std::time::{Duration, Instant};
 use survey::lossless::{Difference, Status};
-use survey::{Access, Deployment};
+use survey::{Access, Deployment, Node, Reading, Shard};
 use wire::value::Value;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// In a shard of fewer copies, none resyncs for its hash seed.
+const RESEED_COPIES: usize = 3;
 
 /// The result for one shard.
 #[derive(Serialize)]
@@ -62,10 +64,17 @@ impl ShardResult {
     }
 }
 
+/// How the wait for a primary ends.
+enum Outcome {
+    Ended(ShardResult),
+    /// The server now replicates from this one. A comparison can cause that itself.
+    Replaced(Address),
+}
+
 /// A comparison that a primary has begun.
 struct Running<'a> {
     access: &'a Access,
-    address: &'a Address,
+    address: Address,
     connection: Connection,
     /// The primary's counts of comparisons and differences before this one.
     completed: u64,
@@ -73,7 +82,7 @@ struct Running<'a> {
 }
 
 impl<'a> Running<'a> {
-    fn begin(access: &'a Access, address: &'a Address) -> Result<Self> {
+    fn begin(access: &'a Access, address: &Address) -> Result<Self> {
         let refused = |error: client::Error| Error::Refused(error.to_string());
         let mut connection = connect(access, address)?;
         let differences = read(&mut connection)?.number("lossless_differences").unwrap_or(0);
@@ -83,7 +92,7 @@ impl<'a> Running<'a> {
         };
         Ok(Running {
             access,
-            address,
+            address: address.clone(),
             connection,
             completed: completed.unsigned_abs(),
             differences,
@@ -93,13 +102,33 @@ impl<'a> Running<'a> {
     /// An outvoted primary disconnects its clients when it hands its role over.
     fn read(&mut self) -> Result<Info> {
         read(&mut self.connection).or_else(|_| {
-            self.connection = connect(self.access, self.address)?;
+            self.connection = connect(self.access, &self.address)?;
             read(&mut self.connection)
         })
     }
 
+    /// Waits for the result, and begins again on the successor of a primary that is replaced.
+    /// `to_restart` has the servers that cannot be compared before they have restarted.
+    fn finish(mut self, to_restart: &[String], timeout: Duration) -> Result<ShardResult> {
+        loop {
+            let successor = match self.wait(to_restart, timeout)? {
+                Outcome::Ended(result) => return Ok(result),
+                Outcome::Replaced(successor) => successor,
+            };
+            // The successor refuses until it is elected and has an in-sync replica.
+            let mut begun = Running::begin(self.access, &successor);
+            wait_until(timeout, || {
+                if begun.is_err() {
+                    begun = Running::begin(self.access, &successor);
+                }
+                begun.is_ok()
+            });
+            self = begun?;
+        }
+    }
+
     /// Gives up after `timeout` without progress.
-    fn wait(mut self, timeout: Duration) -> Result<ShardResult> {
+    fn wait(&mut self, to_restart: &[String], timeout: Duration) -> Result<Outcome> {
         let primary = self.connection.endpoint().to_string();
         let (mut compared, mut progressed) = (0, Instant::now());
         loop {
@@ -117,7 +146,18 @@ impl<'a> Running<'a> {
                         DifferenceJson { servers, keys, repaired: is_repaired }
                     });
                 let in_sync = copies.iter().map(survey::units::name).collect();
-                return Ok(ShardResult { primary, in_sync, difference, error: None });
+                let result = ShardResult { primary, in_sync, difference, error: None };
+                return Ok(Outcome::Ended(result));
+            }
+            if let Some(successor) = info.primary() {
+                return Ok(Outcome::Replaced(successor));
+            }
+            if info.field("lossless_compare_waits_for").is_some() && !to_restart.is_empty() {
+                return Err(Error::Refused(format!(
+                    "The keys on {} were loaded without the deployment's hash seed. Restart these \
+                     servers, one at a time, and run the command again.",
+                    to_restart.join(", ")
+                )));
             }
             if copies.len() < 2 {
                 return Err(Error::Refused(format!(
@@ -164,21 +204,38 @@ fn show_progress(primary: &str, compared: u64, total: u64) {
     }
 }
 
+/// The servers of a shard that lack the deployment's hash seed, unless the shard has enough copies
+/// for the comparison to resync them.
+fn servers_to_restart(deployment: &Deployment, shard: &Shard) -> Vec<String> {
+    if shard.servers().count() >= RESEED_COPIES {
+        return Vec::new();
+    }
+    let servers = shard.servers().map(|index| &deployment.nodes[index]);
+    let lacking = servers.filter(|node| node.reading().is_some_and(Reading::has_own_hash_seed));
+    lacking.map(Node::name).collect()
+}
+
 /// Compares all shards at the same time. One that fails does not stop the others.
 pub(crate) fn compare(
     deployment: &Deployment,
     access: &Access,
     timeout: Duration,
 ) -> Result<Vec<ShardResult>> {
-    let primaries = deployment.serving().map(|shard| &deployment.nodes[shard.primary].address);
-    let running = Vec::from_iter(primaries.map(|at| (at, Running::begin(access, at))));
+    if !deployment.is_declared() {
+        let text = "Only a deployment compares its copies. Run holdfast lossless enable first.";
+        return Err(Error::Refused(text.into()));
+    }
+    let primary = |shard: &Shard| &deployment.nodes[shard.primary].address;
+    let begin = |shard| (shard, Running::begin(access, primary(shard)));
+    let running = Vec::from_iter(deployment.serving().map(begin));
     if running.is_empty() {
         return Err(Error::Refused("No primary was found. Run holdfast doctor.".into()));
     }
     let mut results = Vec::new();
-    for (primary, shard) in running {
-        let result = shard.and_then(|shard| shard.wait(timeout));
-        results.push(result.unwrap_or_else(|error| ShardResult::failed(primary, &error)));
+    for (shard, running) in running {
+        let to_restart = servers_to_restart(deployment, shard);
+        let result = running.and_then(|running| running.finish(&to_restart, timeout));
+        results.push(result.unwrap_or_else(|error| ShardResult::failed(primary(shard), &error)));
     }
     if std::io::stderr().is_terminal() {
         eprint!("\x1b[K");

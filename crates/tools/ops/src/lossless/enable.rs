@@ -127,8 +127,10 @@ impl Conversion<'_> {
         };
         if settings.name.as_ref().is_some_and(|name| *name != declaration.name) {
             let name = &declaration.name;
-            let text = format!("Clients know these servers by the name '{name}'. Omit --name.");
-            return Err(Error::Refused(text));
+            return Err(Error::Refused(format!(
+                "Clients know these servers by the name '{name}'. Omit --name. To rename a \
+                 deployment, change deployment-name on all its servers."
+            )));
         }
         for node in servers.iter().copied().chain(witnesses).filter(is_new) {
             declaration.add_peer(deployment, node);

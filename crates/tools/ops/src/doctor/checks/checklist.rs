@@ -202,8 +202,8 @@ fn set_aside_files(report: &mut Report<'_>) {
         let paths = Vec::from_iter(paths);
         if !paths.is_empty() {
             let message = format!(
-                "{} has set files aside that were damaged or replaced. They may have writes that \
-                 exist nowhere else.",
+                "{} has set files aside that were damaged or replaced. An RDB file or an AOF among \
+                 them may have writes that exist nowhere else.",
                 node.name()
             );
             let remedy = format!("Copy what you need, and run on its host: rm {}", paths.join(" "));

@@ -2,11 +2,13 @@
 //! and whether the servers follow its settings.
 
 use super::{Report, Severity};
-use survey::Node;
+use survey::{Node, Reading};
 
-const NOT_JOINED: &str = "The server joins by itself once that has changed. If it replaces a \
-                          server of a running deployment, run doctor with the address of another \
-                          server.";
+const NOT_JOINED: &str = "The server joins by itself once that has changed. If holdfast lossless \
+                          enable was interrupted, run it again. If the server replaces one of a \
+                          running deployment, run doctor with the address of another server.";
+const PAUSED: &str = "If holdfast lossless disable was interrupted, run it again. Otherwise set \
+                      deployment-paused no when the manager may continue.";
 
 pub(super) fn check(report: &mut Report<'_>) {
     step(report);
@@ -37,14 +39,13 @@ fn settings(report: &mut Report<'_>) {
                       setting to a proxy port again, or remove it with DEPLOYMENT SETTINGS DROP.";
         report.add("settings", Severity::Warning, message, remedy);
     }
-    let own: Vec<usize> = (0..nodes.len())
-        .filter(|node| field(*node, "deployment_hash_seed") == Some("own"))
-        .collect();
+    let own = nodes.iter().filter(|node| node.reading().is_some_and(Reading::has_own_hash_seed));
+    let own = Vec::from_iter(own.map(Node::name));
     if !own.is_empty() {
         let message = format!(
             "The keys on {} were loaded without the deployment's hash seed, so they cannot be \
              compared with other copies, and a SCAN across a failover can miss some.",
-            report.names(&own)
+            own.join(", ")
         );
         report.add(
             "hash-seed",
@@ -70,9 +71,11 @@ fn step(report: &mut Report<'_>) {
     let (Some(name), Some(step)) = (field("deployment_name"), field("deployment_step")) else {
         return;
     };
+    let is_paused = deployment.nodes.iter().filter_map(Node::reading).any(Reading::pauses_manager);
     let (state, remedy) = match field("deployment_state") {
         // A server that has not joined lists no peer, so it cannot show whether the others serve.
         _ if !reading.is_member() => ("has not admitted this server yet", NOT_JOINED),
+        Some("waiting") if is_paused => ("is waiting", PAUSED),
         Some("waiting") => ("is waiting", "Correct that problem. The manager then continues."),
         _ => ("is changing", "Wait. To stop the manager, set deployment-paused yes on any server."),
     };

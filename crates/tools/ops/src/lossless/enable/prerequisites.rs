@@ -21,6 +21,15 @@ pub(super) fn check(conversion: &Conversion<'_>, servers: &mut Vec<&Node>) -> Re
         conversion.warn(&problem);
     }
     servers.retain(|node| node.error.is_none());
+    if let Some(node) =
+        servers.iter().find(|node| node.reading().is_some_and(Reading::pauses_manager))
+    {
+        return Err(Error::Refused(format!(
+            "{} has deployment-paused yes. If holdfast lossless disable was interrupted, run that \
+             again first. Otherwise set deployment-paused no.",
+            node.name()
+        )));
+    }
     check_products(&conversion.deployment)?;
     if is_founded { Ok(()) } else { check_sentinels(&conversion.deployment) }
 }
