@@ -89,6 +89,9 @@ enum Stage {
     Waiting(ShutdownOptions, Instant),
     /// The process ends once the running save has ended.
     Saving(ShutdownOptions),
+    /// That save has failed on a replica of a deployment, which waits until the deadline for the
+    /// witnesses to report a serving primary.
+    Unsaved(Instant),
 }
 
 /// The last step before the exit, in which the members hold their blocking pops. The files are
@@ -212,10 +215,12 @@ impl Shutdown {
         self.stage = Stage::Waiting(exit, until);
     }
 
-    /// Returns until when the shutdown waits for replicas or clients, if it does.
+    /// Returns until when the shutdown waits for other servers or for clients, if it does.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         match self.stage {
-            Stage::Moving(_, until) | Stage::Waiting(_, until) => Some(until),
+            Stage::Moving(_, until) | Stage::Waiting(_, until) | Stage::Unsaved(until) => {
+                Some(until)
+            }
             _ => self.pop_hold_deadline(),
         }
     }
@@ -269,6 +274,15 @@ impl Shutdown {
         let Stage::Saving(exit) = self.stage else { return None };
         self.stage = Stage::Running;
         Some(exit)
+    }
+
+    /// Waits for the witnesses to report a serving primary.
+    pub(crate) fn await_primary(&mut self, until: Instant) {
+        self.stage = Stage::Unsaved(until);
+    }
+
+    pub(crate) fn awaits_primary(&self) -> bool {
+        matches!(self.stage, Stage::Unsaved(_))
     }
 
     /// Whether a shutdown is waiting for clients, the AOF, replicas or a save.

@@ -9,7 +9,7 @@ use crate::recovery::DataFile;
 use crate::shutdown::ShutdownOptions;
 use cluster::message::ToCluster;
 use connector::{MaintenanceAddress, MoveClients};
-use machine::{Action, Level, Now, Out, Signal, Span};
+use machine::{Action, Instant, Level, Now, Out, Signal, Span};
 use session::Topic;
 use wire::sentinel::{HELLO_CHANNEL, SHUTDOWN_NOTICE};
 
@@ -21,6 +21,10 @@ pub(crate) enum ExitTiming {
     /// SAFE does not allow it.
     Never,
 }
+
+/// How long a replica that cannot save waits for a serving primary. After a handover or in a
+/// failover, the witnesses report none for a moment.
+const PRIMARY_TIMEOUT: Span = Span::secs(3);
 
 impl Node {
     /// Handles SIGINT or SIGTERM.
@@ -205,6 +209,8 @@ impl Node {
             return self.check_pop_hold(until, now, out);
         } else if self.shutdown.failing_over().is_some() {
             return self.check_takeover(until, now, out);
+        } else if self.shutdown.awaits_primary() {
+            return self.check_unsaved_exit(until, out);
         }
         let (lagging, all) = self.lagging_replicas();
         if lagging > 0 && now.mono < until {
@@ -312,13 +318,30 @@ impl Node {
     /// the primary of a lossless shard has every write of this replica.
     pub(super) fn last_save_failed(&mut self, out: &mut Out) {
         let Some(exit) = self.shutdown.take_saving() else { return };
-        let is_redundant = self.role.is_replica() && self.member.is_shard_served(self.turn_began);
-        if exit.force || is_redundant && exit.save.is_none() {
+        if exit.force {
             self.exit(out);
+        } else if exit.save.is_none() && self.role.is_replica() && self.member.is_enrolled() {
+            let until = self.turn_began + PRIMARY_TIMEOUT;
+            self.shutdown.await_primary(until);
+            self.check_unsaved_exit(until, out);
         } else {
-            out.log(Level::Warning, format_args!("Error trying to save the DB, can't exit."));
-            self.refuse_shutdown(out);
+            self.refuse_unsaved_exit(out);
         }
+    }
+
+    fn check_unsaved_exit(&mut self, until: Instant, out: &mut Out) {
+        if self.role.is_replica() && self.member.is_shard_served(self.turn_began) {
+            self.shutdown.abort();
+            self.exit(out);
+        } else if until <= self.turn_began {
+            self.shutdown.abort();
+            self.refuse_unsaved_exit(out);
+        }
+    }
+
+    fn refuse_unsaved_exit(&mut self, out: &mut Out) {
+        out.log(Level::Warning, format_args!("Error trying to save the DB, can't exit."));
+        self.refuse_shutdown(out);
     }
 
     /// SHUTDOWN ABORT: fails the pending shutdown. Returns whether there was one.

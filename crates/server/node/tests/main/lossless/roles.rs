@@ -4,7 +4,7 @@ use super::{WITNESSES, assert_error, assert_serves, cut, durable, replies, send,
 use super::{prevent_failover, volatile, with_two_replicas};
 use crate::deployment::{Deployment, ip, line};
 use config::Config;
-use machine::Span;
+use machine::{Signal, Span};
 use wire::value::Value;
 
 #[test]
@@ -302,5 +302,26 @@ fn every_kind_of_data_file_records_its_term() {
             d.restart(server);
             assert_eq!(d.info(server, "lossless_data_term"), "2", "{commands:?}");
         }
+    }
+}
+
+#[test]
+fn a_replica_that_cannot_save_exits_only_if_a_primary_serves_in_time() {
+    for primary_returns in [true, false] {
+        let mut d = shard(durable);
+        assert_eq!(d.ask_words(1, &[b"CONFIG", b"SET", b"save", b"3600 1"]), "OK");
+        prevent_failover(&mut d);
+        d.world.kill(d.machines[0]);
+        d.world.run_for(Span::secs(2));
+        d.world.fill_disk(d.hosts[1], true);
+        d.world.signal(d.machines[1], Signal::Terminate);
+        d.world.run_for(Span::millis(100));
+        assert!(d.world.is_alive(d.machines[1]));
+        if primary_returns {
+            d.start_again(0);
+        }
+        d.world.run_for(Span::secs(5));
+        assert_eq!(d.world.is_alive(d.machines[1]), !primary_returns, "{}", d.tail());
+        assert_eq!(d.logged(1, "can't exit"), usize::from(!primary_returns));
     }
 }
