@@ -88,7 +88,7 @@ fn cost(call: &Call, size: u64, server: &Server, rounds: usize) -> Result<Cost> 
     let mut dump = datasets::load(&mut client, call, size, instances)?;
     let resident = server.reset_peak_memory()?;
     // A single call shows the memory of the command, without that of a pipeline's replies.
-    measure::send_encoded(&mut client, &call.requests(0, size, &dump, &mut random))?;
+    measure::send_encoded(&mut client, call.requests(0, size, &dump, &mut random))?;
     let mebibytes = server.peak_mebibytes().saturating_sub(resident);
     let (mut count, mut micros, mut samples) = (instances, f64::MAX, 0);
     while samples < rounds {

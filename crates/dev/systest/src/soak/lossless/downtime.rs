@@ -19,6 +19,9 @@ const SHORT_LEASE_MS: u32 = 300;
 const OTHER_KEY: &str = "a";
 /// The longest wait in another shard that can be due to scheduling alone, in seconds.
 const UNAFFECTED: f64 = 0.15;
+/// The faults for which the failovers are counted.
+const DISTURBANCES: [Fault; 3] =
+    [Fault::LongCommand, Fault::PartitionedReplica, Fault::FlappingLink];
 
 /// Runs the rows that match `--only`, and prints them.
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -29,13 +32,20 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         for topology in [Topology::ReplicaSet, Topology::Cluster, Topology::Sentinel] {
             let timing = Timing::Default { lease_ms };
             let layout = Layout { topology, timing, lossless: true, tls: options.tls };
-            misses.extend(TestedShard::run(layout, |shard| {
-                run_rows(shard, lease_ms, options, &mut rng)
-            })?);
+            let mut faults = targets(lease_ms).into_iter().map(|row| row.0).chain(DISTURBANCES);
+            if faults.any(|fault| row_name(layout, lease_ms, fault).contains(&options.only)) {
+                misses.extend(TestedShard::run(layout, |shard| {
+                    run_rows(shard, lease_ms, options, &mut rng)
+                })?);
+            }
         }
     }
     ensure!(misses.is_empty(), "over the target: {}", misses.join("; "));
     Ok(())
+}
+
+fn row_name(layout: Layout, lease_ms: u32, fault: Fault) -> String {
+    format!("{}, {lease_ms} ms: {}", layout.name(), fault.name())
 }
 
 /// Returns the rows that have missed their target.
@@ -45,13 +55,12 @@ fn run_rows(
     options: &Options,
     rng: &mut Rng,
 ) -> Result<Vec<String>> {
-    let prefix = format!("{}, {lease_ms} ms", shard.layout.name());
-    let name = |event: &str| {
-        Some(format!("{prefix}: {event}")).filter(|name| name.contains(&options.only))
-    };
+    let layout = shard.layout;
+    let name =
+        |fault| Some(row_name(layout, lease_ms, fault)).filter(|name| name.contains(&options.only));
     let (mut misses, mut number) = (Vec::new(), 0);
     for (fault, median, worst) in targets(lease_ms) {
-        let Some(name) = name(fault.name()) else { continue };
+        let Some(name) = name(fault) else { continue };
         let mut row = Row::default();
         for _ in 0..options.rounds {
             number += 1;
@@ -62,8 +71,8 @@ fn run_rows(
             misses.push(name);
         }
     }
-    for fault in [Fault::LongCommand, Fault::PartitionedReplica, Fault::FlappingLink] {
-        let Some(name) = name(fault.name()) else { continue };
+    for fault in DISTURBANCES {
+        let Some(name) = name(fault) else { continue };
         number += 1;
         let primary = settle(shard)?;
         let before = term(shard)?;
