@@ -244,7 +244,9 @@ fn lose_hash_seed(d: &mut Deployment, servers: &[usize]) {
         d.world.kill(d.machines[*server]);
         d.world.write_file(d.hosts[*server], "settings-6379.conf", b"");
     }
-    servers.iter().for_each(|server| d.start_again(*server));
+    for server in servers {
+        d.start_again(*server);
+    }
     d.world.run_for(Span::secs(10));
     for server in servers {
         d.wait(*server, "deployment_hash_seed", "own");
