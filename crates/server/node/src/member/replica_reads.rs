@@ -42,10 +42,17 @@ impl Node {
     #[inline]
     pub(crate) fn confirms_reads(&self) -> bool {
         self.role.is_replica()
-            && self.member.mode().is_lossless()
+            && self.may_have_lossless_primary()
             && self.config.replica.read_only
             && !self.config.deployment.stale_reads
             && !self.follows_unused_node()
+    }
+
+    /// A server that has lost its state learns of its shard only when its link comes up.
+    #[inline]
+    fn may_have_lossless_primary(&self) -> bool {
+        let mode = self.member.mode();
+        mode.is_lossless() || mode.is_declared() && !self.primary_link.is_up()
     }
 
     /// Whether the primary is a cluster node that has neither slots nor a shard. It has no key, and

@@ -70,6 +70,22 @@ fn a_replica_that_is_cut_off_from_its_primary_rejects_reads_until_it_is_back() {
 }
 
 #[test]
+fn a_replica_that_has_lost_its_directory_shows_no_missing_key_before_its_sync() {
+    let mut d = shard(volatile);
+    d.world.kill(d.machines[1]);
+    for path in d.world.files_in(d.hosts[1], "") {
+        d.world.remove_file(d.hosts[1], &path);
+    }
+    cut(&mut d, 1, &[0]);
+    d.restart(1);
+    assert_eq!(d.ask(1, "REPLICAOF 10.0.0.1 6379"), "OK");
+    assert_error(&mut d, 1, "GET old", NOT_IN_SYNC);
+    d.world.heal_all();
+    d.wait(1, "lossless_in_sync", "1");
+    assert_eq!(d.ask(1, "GET old"), "1");
+}
+
+#[test]
 fn the_operator_can_ask_for_old_data() {
     let mut d = shard(volatile);
     super::prevent_failover(&mut d);
