@@ -93,6 +93,7 @@ fn an_adoption_does_not_empty_a_replica_that_has_the_writes_of_a_wiped_primary()
         declare(&mut d);
         d.world.heal_all();
         d.world.run_for(Span::secs(60));
+        assert_eq!(d.ask(1, "CONFIG SET deployment-stale-reads yes"), "OK");
         assert_eq!(d.ask(1, "GET old"), "1", "{pause:?}, {is_cut_off}");
     }
 }
