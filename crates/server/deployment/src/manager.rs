@@ -490,6 +490,7 @@ impl Manager {
             cluster: silences.collect(),
             is_calm: false,
             is_stable: false,
+            recent_primaries: Vec::new(),
             new_id: self.new_id,
         };
         seen.add_peers(&self.peers, now);
@@ -497,6 +498,7 @@ impl Manager {
         self.history.observe(&seen, now);
         seen.is_calm = self.history.is_calm(now);
         seen.is_stable = self.history.has_been_calm(self.declaration.replace_after, now);
+        seen.recent_primaries = self.history.recent_primaries();
         self.vote.update(plan::candidate(&seen).filter(|_| !own.activity.is_leader), now);
         self.is_managing =
             own.activity.is_leader || (own.activity.vote.is_some() && self.has_all_votes(own, now));

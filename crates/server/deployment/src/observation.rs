@@ -27,6 +27,8 @@ pub(crate) struct Observation<'o> {
     pub(crate) is_calm: bool,
     /// That has held for `deployment-replace-after`.
     pub(crate) is_stable: bool,
+    /// The IDs of the cluster nodes that are primaries, or have just been.
+    pub(crate) recent_primaries: Vec<String>,
     /// The ID to give a new deployment.
     pub(crate) new_id: DeploymentId,
 }

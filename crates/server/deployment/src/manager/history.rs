@@ -17,6 +17,8 @@ pub(crate) struct History {
     /// By node ID.
     nodes: BTreeMap<String, Presence>,
     calm_at: Instant,
+    /// When each server last reported that it had slots, by node ID. Only the recent ones are kept.
+    primaries: BTreeMap<String, Instant>,
 }
 
 #[derive(Debug)]
@@ -54,6 +56,14 @@ impl History {
             }
             run.is_some() || !is_old || known.clone().any(|known| known == id)
         });
+        self.primaries.retain(|_, seen_at| now.since(*seen_at) < CALM);
+        let primaries = seen.nodes.iter().filter(|node| !node.cluster.slots.is_empty());
+        self.primaries.extend(primaries.map(|node| (node.node.clone(), now)));
+    }
+
+    /// The IDs of the cluster nodes that are primaries, or have just been.
+    pub(crate) fn recent_primaries(&self) -> Vec<String> {
+        self.primaries.keys().cloned().collect()
     }
 
     pub(crate) fn is_calm(&self, now: Instant) -> bool {

@@ -142,7 +142,12 @@ pub(super) fn spread_primaries<'o>(seen: &Observation<'o>, layout: &Layout<'o>) 
     let first = failovers
         .first()
         .and_then(|failover| seen.find(&failover.from.id).zip(seen.find(&failover.to.id)));
-    first.map_or(Ok(()), |(primary, replica)| when_calm(seen, copies::fail_over(primary, replica)))
+    let Some((primary, replica)) = first else { return Ok(()) };
+    // An outage that is too short for the manager to notice can still cost a primary its role.
+    if seen.recent_primaries.contains(&replica.node) {
+        return Err(Next::Wait(format!("Waiting before {replica} becomes a primary again")));
+    }
+    when_calm(seen, copies::fail_over(primary, replica))
 }
 
 fn topology(shards: &[Shard<'_>]) -> Topology {

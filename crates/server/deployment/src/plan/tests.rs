@@ -21,6 +21,7 @@ struct World {
     silent: Vec<(usize, u64)>,
     is_calm: bool,
     is_stable: bool,
+    recent_primaries: Vec<String>,
 }
 
 fn address(index: usize) -> Address {
@@ -48,7 +49,13 @@ impl World {
             ..Report::default()
         };
         let reports = (0..count).map(report).collect();
-        World { reports, silent: Vec::new(), is_calm: true, is_stable: true }
+        World {
+            reports,
+            silent: Vec::new(),
+            is_calm: true,
+            is_stable: true,
+            recent_primaries: Vec::new(),
+        }
     }
 
     /// As declared. Each primary precedes its replicas, and the first servers are witnesses.
@@ -121,6 +128,7 @@ impl World {
             cluster: Vec::new(),
             is_calm: self.is_calm,
             is_stable: self.is_stable,
+            recent_primaries: self.recent_primaries.clone(),
             new_id: DeploymentId(2),
         };
         seen.add_answering(&nodes.collect::<Vec<_>>(), |_, address| address.to_string());
@@ -513,6 +521,20 @@ fn primaries_are_not_spread_while_a_server_is_sick() {
     crowded
         .with(5, |report| report.lossless.sickness = Some(Sickness::DiskFailed))
         .expect("problem: h5:1");
+}
+
+#[test]
+fn a_replaced_primary_does_not_get_its_role_back_at_once() {
+    let crowded = World::formed(6, 2, 2).with_all(|report| {
+        report.directives.zone = (report.node.parse::<usize>().unwrap() % 3).to_string();
+    });
+    let (mut history, start) = (History::default(), Instant(0));
+    let earlier = crowded.clone().with_all(|report| report.cluster.slots = (0..1).collect());
+    earlier.observe(|seen| history.observe(seen, start));
+    for (seconds, expected) in [(4, "wait: Waiting before"), (5, "step: Failing over")] {
+        crowded.observe(|seen| history.observe(seen, start + Span::secs(seconds)));
+        World { recent_primaries: history.recent_primaries(), ..crowded.clone() }.expect(expected);
+    }
 }
 
 #[test]
